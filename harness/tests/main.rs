@@ -12,6 +12,7 @@ mod checkpoints;
 mod client;
 mod cluster;
 mod conform;
+mod contract;
 mod current_cli;
 mod failover;
 mod foreign_input;

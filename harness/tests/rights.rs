@@ -173,16 +173,22 @@ impl Stage {
     }
 
     fn try_atomic(&self) -> io::Result<()> {
-        self.try_rights(&["plan"], &self.rights(&["plan"], false), &reshard("atomic"))
+        self.try_rights(&["plan", "each change"], &self.rights(&["plan"], false), &reshard("atomic"))
     }
 
     fn try_key_by_key(&self) -> io::Result<()> {
-        let tasks = ["plan", if self.server == "slotproof" { "reshard key by key" } else { "guarded move" }];
+        let tasks = [
+            "plan",
+            "each change",
+            if self.server == "slotproof" { "reshard key by key" } else { "guarded move" },
+        ];
         // These rights serve only to find out whether a job is possible.
         let mut tried =
             without(&without(&self.rights(&tasks, false), "+acl|dryrun"), "+cluster|migrateslots");
         // Only one direction has a journal here. `guarded.rs` takes each of its rights away.
         tried.retain(|right| !listed("guarded move", &["journal"]).contains(right));
+        // PUBLISH counts the subscribers too.
+        tried.retain(|right| self.server == "slotproof" || *right != "+pubsub|numsub");
         self.try_rights(&tasks, &tried, &reshard("key-by-key"))
     }
 

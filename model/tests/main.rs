@@ -4,6 +4,7 @@
 mod any_input;
 mod confirmation;
 mod migration;
+mod outcome;
 mod pair;
 mod recipe;
 mod route;

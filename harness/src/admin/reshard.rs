@@ -39,6 +39,7 @@ pub use slotproof_model::recipe::Keep;
 use slotproof_model::{Flags, NodeId, SLOTS, Slot};
 
 pub use self::gather::Gathered;
+pub(crate) use self::guard::agreement::CHANNEL as BARRIER_CHANNEL;
 pub(crate) use self::guard::{Kept, has_saved_journals};
 pub use self::peer::{Access, Peer};
 pub(crate) use self::peer::{Origin, before_passwords, short};

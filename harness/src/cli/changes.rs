@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 use slotproof::admin::manager::{Add, MoveOptions, PlanFirst, Rebalance, Reshard, Way};
-use slotproof::admin::operate::{Fix, FixOptions, MigrationOptions};
+use slotproof::admin::operate::{Fix, FixOptions, MemberOptions, MigrationOptions};
 use slotproof::admin::planner::Strategy;
 use slotproof::report::check::limits;
 
@@ -122,6 +122,23 @@ pub(super) struct Promotion {
     /// Do not wait for the master, and do not ask the other masters for votes.
     #[arg(long)]
     takeover: bool,
+    #[command(flatten)]
+    pub(super) discarding: Discarding,
+}
+
+#[derive(Args, Debug)]
+pub(super) struct Discarding {
+    /// Go on although a node that is emptied may have the only copy of its keys. These keys are lost.
+    #[arg(long)]
+    discard_last_copy: bool,
+}
+
+impl Discarding {
+    pub(super) fn options(&self) -> MemberOptions {
+        let mut options = MemberOptions::default();
+        options.discard_last_copy = self.discard_last_copy;
+        options
+    }
 }
 
 impl Promotion {

@@ -10,7 +10,7 @@ use slotproof::admin::manager::{self, Create, NodeFilter, Rebalance, WayOn};
 use slotproof::admin::operate;
 
 use super::backup::{Backup, Restore};
-use super::changes::{Fixing, Promotion, Rebalancing, Resharding, Role};
+use super::changes::{Discarding, Fixing, Promotion, Rebalancing, Resharding, Role};
 use super::console::{INTERRUPTED, Terminal};
 use super::entry::{Entry, Login};
 use super::replace::Replace;
@@ -21,8 +21,17 @@ const PATIENCE: Duration = Duration::from_secs(15);
 /// The exit status of a change that is complete, although data may be missing.
 const DATA_IN_DOUBT: u8 = 3;
 
+const STATUSES: &str = "\
+Exit status:
+  0    the change is complete, and no master has lost data meanwhile
+  1    the command was refused, has failed, or has found a problem
+  2    wrong arguments
+  3    the change is complete, but data may be missing: the message names the slots and the copies
+  130  stopped by Ctrl-C";
+
 /// Create, check, change and repair a cluster of Slotproof, Valkey or Redis nodes.
 #[derive(Args, Debug)]
+#[command(after_help = STATUSES)]
 pub(crate) struct Cluster {
     #[command(subcommand)]
     command: Command,
@@ -77,6 +86,8 @@ enum Command {
         /// remove.
         #[arg(required = true, num_args = 2..=3, value_names = ["HOST:PORT", "ID"])]
         words: Vec<String>,
+        #[command(flatten)]
+        discarding: Discarding,
     },
     /// Move slots to a node. Asks for --from, --to and --slots if they are missing.
     Reshard {
@@ -182,8 +193,10 @@ fn work(console: &mut Terminal, args: &Cluster) -> io::Result<()> {
         Command::AddNode { node, entry, role } => {
             operate::add_node(console, &role.wanted(node, entry), &access)
         }
-        Command::DelNode { words } => match &words[..] {
-            [entry @ .., node] => operate::del_node(console, &entry.join(":"), node, &access),
+        Command::DelNode { words, discarding } => match &words[..] {
+            [entry @ .., node] => {
+                operate::del_node_with(console, &entry.join(":"), node, &access, &discarding.options())
+            }
             [] => Ok(()),
         },
         Command::Reshard { at, how } => {
@@ -205,7 +218,9 @@ fn work(console: &mut Terminal, args: &Cluster) -> io::Result<()> {
             let (options, how) = how.options();
             operate::fix_with(console, &at.address(), &access, &options, &how)
         }
-        Command::Failover { at, how } => operate::failover(console, &at.address(), how.way(), &access),
+        Command::Failover { at, how } => {
+            operate::failover_with(console, &at.address(), how.way(), &access, &how.discarding.options())
+        }
         Command::Replace(wanted) => {
             console.verbose = args.verbose;
             wanted.run(console, &access)

@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use slotproof::admin::manager::Reshard;
+use slotproof::admin::manager::{Reshard, is_doubt};
 use slotproof::admin::planner::{
     Answer, By, Change, Faults, Limits, Repair, SavedCluster, Server, Strategy, Tool, carry_out, plan_repair,
     report_for, report_replacement, report_slots,
@@ -15,7 +15,7 @@ use slotproof::admin::planner::{
 use slotproof::admin::reshard::Access;
 use slotproof::report::check::limits;
 
-use super::changes::{Fixing, Promotion, Rebalancing, Resharding, Role};
+use super::changes::{Discarding, Fixing, Promotion, Rebalancing, Resharding, Role};
 use super::console::Terminal;
 use super::entry::{Files, Login};
 use super::next::{self, Planned, is_given};
@@ -30,7 +30,7 @@ Exit status:
   0  safe: clients find every key that they have written
   1  not safe
   2  wrong arguments, the change is not possible, or a node does not answer
-  3  nothing was found, but a search was cut off, a node has refused a check, the theorem of the hand-over does not apply, or only saved views were read";
+  3  nothing was found, but a search was cut off, a node has refused a check, the theorem of the hand-over does not apply, or only saved views were read; after fix --yes: data may be missing";
 
 /// The exit status if not everything was explored.
 const NOT_FINISHED: u8 = 3;
@@ -136,6 +136,8 @@ enum What {
         /// A node of the cluster, and the id or address of the node to remove.
         #[arg(required = true, num_args = 1..=3, value_name = "NODE")]
         words: Vec<String>,
+        #[command(flatten)]
+        discarding: Discarding,
     },
     /// Put a new node in the place of the node that is named first.
     Replace {
@@ -178,7 +180,7 @@ impl Plan {
             | What::Fix { at, .. }
             | What::Failover { at, .. } => (&at.at[..], ""),
             What::AddNode { node, at, .. } => (&at.at[..], node.as_str()),
-            What::DelNode { words } | What::Replace { words, .. } => {
+            What::DelNode { words, .. } | What::Replace { words, .. } => {
                 words.split_last().map(|(node, at)| (at, node.as_str())).unwrap_or_default()
             }
         };
@@ -241,8 +243,8 @@ pub(crate) fn run(args: &Plan) -> ExitCode {
     match work(args) {
         Ok(status) => status,
         Err(e) => {
-            out::mistake(e);
-            ExitCode::from(2)
+            out::mistake(&e);
+            ExitCode::from(if is_doubt(&e) { NOT_FINISHED } else { 2 })
         }
     }
 }
@@ -250,6 +252,9 @@ pub(crate) fn run(args: &Plan) -> ExitCode {
 fn work(args: &Plan) -> io::Result<ExitCode> {
     let ((entry, node), (limits, strategy)) = (args.nodes()?, args.limits()?);
     let (saved, access) = (args.saved(&entry)?, args.login.access(PATIENCE)?);
+    if is_given("discard_last_copy") {
+        out::aside("This plan is for the command without --discard-last-copy, which gives keys up.");
+    }
     let planned = |change: Change| match &saved {
         Some(saved) => saved.report_for(&change, &limits, args.by, strategy),
         None => report_for(&entry, &access, &change, &limits, args.by, strategy),

@@ -69,11 +69,15 @@ fn an_empty_replica_of_redis_or_valkey_is_not_promoted() -> io::Result<()> {
 
 #[test]
 #[ignore = "slow"]
-fn a_takeover_by_an_empty_replica_has_a_warning() -> io::Result<()> {
+fn a_takeover_by_an_empty_replica_needs_consent() -> io::Result<()> {
     let cluster = with_empty_replica(&slotproof())?;
     let replica = &cluster.nodes[3];
     plan_is_refused(replica, "it may lack all keys")?;
-    says(&done(&["failover", &replica.address(), "--takeover"])?, &["it may lack all keys"]);
+    refused(&["failover", &replica.address(), "--takeover"], "may have the only copy");
+    says(
+        &done(&["failover", &replica.address(), "--takeover", "--discard-last-copy"])?,
+        &["it may lack all keys"],
+    );
     Ok(())
 }
 

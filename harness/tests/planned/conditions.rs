@@ -163,7 +163,7 @@ fn a_replica_without_a_link_is_compared_with_its_master_before_it_leaves() -> io
     for (history, keys, text) in [
         ("old", 1, "SAFE without a fault: "),
         ("new", 1, "may have the only copy"),
-        ("new", 2, "has nothing that its master has lost: "),
+        ("new", 2, "may have the only copy"),
     ] {
         let (entry, _) = described_with(3, &[0], VALKEY, move |node, request| {
             let (history, keys) = if node == 3 { ("old", 2) } else { (history, keys) };
@@ -181,7 +181,7 @@ fn only_info_shows_that_the_replica_of_a_silent_master_is_empty() -> io::Result<
     for (has_info, is_silent, expected) in [
         (false, true, "as a user with +info"),
         (true, true, "no other node suspects it"),
-        (false, false, "the remaining masters have all keys"),
+        (false, false, "as a user with +info"),
     ] {
         let (entry, _) = described_with(3, &[1], VALKEY, move |node, request| match request {
             _ if is_silent && node == 1 => Some("-NOAUTH no\r\n".into()),

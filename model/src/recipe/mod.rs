@@ -28,12 +28,18 @@ mod atomic;
 mod choices;
 mod epochs;
 mod journal;
+#[doc(hidden)]
+pub mod membership;
 mod old_copies;
+#[doc(hidden)]
+pub mod outcome;
 mod removal;
 mod repair;
 #[doc(hidden)]
 pub mod restart;
 mod script;
+#[doc(hidden)]
+pub mod sighting;
 mod slot_move;
 
 pub use agreement::Dissent;

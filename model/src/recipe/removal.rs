@@ -53,7 +53,8 @@ impl LastCopy {
             .max_by_key(|(_, sign)| *sign)
     }
 
-    /// Whether the removal is refused. Otherwise it is safe only if the master has the replica's keys.
+    /// Whether the sign is a strong one. Otherwise a removal is safe only if the master has the
+    /// replica's keys, so `slotproof cluster` stops at each sign.
     pub fn forbids_removal(self) -> bool {
         self != Self::OtherHistory
     }

@@ -14,7 +14,7 @@ use super::write::{for_drafts, write};
 use crate::admin::manager::info::Info;
 use crate::admin::manager::shell::quote;
 use crate::admin::manager::{Console, Survey, counted, failed};
-use crate::admin::operate::synchronise;
+use crate::admin::operate::{change, synchronise};
 use crate::admin::reshard::{Access, Peer};
 
 /// How long a replica may make no progress.
@@ -44,24 +44,32 @@ pub fn restore(
 ) -> io::Result<()> {
     let unchanged = |e| failed(format!("nothing was changed: {e}"));
     let contents = Contents::check(console, directory, options.skip_misplaced).map_err(unchanged)?;
-    let (mut survey, layout) = Layout::at_rest(entry, access).map_err(unchanged)?;
-    let mut target = Target::open(&mut survey, &contents).map_err(unchanged)?;
-    has_no_other_keys(console, entry, &contents, &mut target).map_err(unchanged)?;
+    change(console, |console, run| {
+        Survey::take(entry, access)
+            .and_then(|first| run.begin_with_all(console, &first))
+            .map_err(unchanged)?;
+        let (mut survey, layout) = Layout::at_rest(entry, access).map_err(unchanged)?;
+        run.narrow_to(console, &survey, &Vec::from_iter(survey.addresses().into_keys()))
+            .map_err(unchanged)?;
+        let mut target = Target::open(&mut survey, &contents).map_err(unchanged)?;
+        has_no_other_keys(console, entry, &contents, &mut target).map_err(unchanged)?;
 
-    let unfinished = |e| {
-        failed(format!("the restore is not complete: {e}\nRemove the cause, and run the same command again"))
-    };
-    let found = fill(console, &survey, &contents, &mut target).map_err(unfinished)?;
-    layout.is_unchanged(&survey).map_err(unfinished)?;
-    for absent in &survey.absent {
-        console.say(format_args!("[WARNING] A node has not got the keys: {}.", absent.why));
-    }
-    if found.expired > 0 {
-        console.say(format_args!("Expired since the backup: {}.", counted(found.expired, "key")));
-    }
-    let (keys, masters) = (counted(found.equal, "key"), counted(target.masters.len(), "master"));
-    console.say(format_args!("[OK] Restored and verified {keys} at {masters}."));
-    Ok(())
+        let unfinished = |e| {
+            failed(format!(
+                "the restore is not complete: {e}\nRemove the cause, and run the same command again"
+            ))
+        };
+        let found = fill(console, &survey, &contents, &mut target).map_err(unfinished)?;
+        layout.is_unchanged(&survey).map_err(unfinished)?;
+        for absent in &survey.absent {
+            console.say(format_args!("[WARNING] A node has not got the keys: {}.", absent.why));
+        }
+        if found.expired > 0 {
+            console.say(format_args!("Expired since the backup: {}.", counted(found.expired, "key")));
+        }
+        let (keys, masters) = (counted(found.equal, "key"), counted(target.masters.len(), "master"));
+        Ok(format!("Restored and verified {keys} at {masters}."))
+    })
 }
 
 fn has_no_other_keys(

@@ -3,6 +3,7 @@
 use std::io;
 
 use slotproof_model::NodeId;
+use slotproof_model::recipe::membership::{Manner, Step};
 
 use super::candidate::{Candidate, Start};
 use super::masterless::is_empty_target;
@@ -21,12 +22,14 @@ pub enum Way {
 }
 
 impl Way {
-    pub(crate) fn words(self) -> &'static [&'static str] {
-        match self {
-            Self::Agreed => &["CLUSTER", "FAILOVER"],
-            Self::Force => &["CLUSTER", "FAILOVER", "FORCE"],
-            Self::Takeover => &["CLUSTER", "FAILOVER", "TAKEOVER"],
-        }
+    /// Returns the step with which this replica replaces its master.
+    pub(crate) fn step(self, replica: NodeId) -> Step {
+        let manner = match self {
+            Self::Agreed => Manner::Agreed,
+            Self::Force => Manner::Force,
+            Self::Takeover => Manner::Takeover,
+        };
+        Step::Failover(replica, manner)
     }
 }
 

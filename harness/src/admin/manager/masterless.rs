@@ -8,12 +8,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
+use slotproof_model::recipe::membership::Step;
 use slotproof_model::shard::ReplicaData;
 use slotproof_model::{Flags, NodeId, SlotSet};
 
 use super::info::Info;
 use super::survey::{Member, Survey, set_of};
-use super::{counted, failed};
+use super::{Way, counted, failed};
 
 /// The greatest number of nodes in a chain of replicas. The rest of a longer chain is not read.
 const LONGEST: usize = 16;
@@ -144,16 +145,22 @@ fn newest(survey: &mut Survey, replicas: &[NodeId]) -> io::Result<NodeId> {
 }
 
 impl Promotion {
+    /// Returns the takeover, the words after CLUSTER with which the new master then takes its slots,
+    /// and the steps of the other replicas.
+    pub(crate) fn steps(&self) -> (Step, Option<String>, Vec<Step>) {
+        let bounds: String = self.slots.ranges().map(|(a, b)| format!(" {a} {b}")).collect();
+        let slots = (!self.slots.is_empty()).then(|| format!("ADDSLOTSRANGE{bounds}"));
+        let follow = self.others.iter().map(|id| Step::Replicate(*id, self.master)).collect();
+        (Way::Takeover.step(self.master), slots, follow)
+    }
+
     /// Returns the commands in their order: the node that receives each, and its words after
     /// CLUSTER.
     pub(crate) fn commands(&self) -> Vec<(NodeId, String)> {
-        let mut all = vec![(self.master, "FAILOVER TAKEOVER".to_string())];
-        if !self.slots.is_empty() {
-            let bounds: String = self.slots.ranges().map(|(a, b)| format!(" {a} {b}")).collect();
-            all.push((self.master, format!("ADDSLOTSRANGE{bounds}")));
-        }
-        all.extend(self.others.iter().map(|id| (*id, format!("REPLICATE {}", self.master))));
-        all
+        let (takeover, slots, follow) = self.steps();
+        let spelled = |step: Step| Some((step.nodes()[0], step.command(self.master.as_str())?));
+        let first = [spelled(takeover), slots.map(|words| (self.master, words))];
+        first.into_iter().chain(follow.into_iter().map(spelled)).flatten().collect()
     }
 }
 

@@ -6,8 +6,10 @@
 
 pub(crate) mod candidate;
 pub(crate) mod choose;
+pub(crate) mod copies;
 mod failover;
 pub(crate) mod followers;
+pub(crate) mod forgotten;
 pub(crate) mod health;
 pub(crate) mod hidden;
 pub(crate) mod jobs;
@@ -27,6 +29,7 @@ pub(crate) mod replacement;
 pub(crate) mod replicas;
 mod saved;
 pub(crate) mod shell;
+pub(crate) mod sightings;
 mod strangers;
 mod survey;
 pub(crate) mod troubles;
@@ -47,7 +50,6 @@ pub use members::{Add, NodeFilter, call};
 pub(crate) use newcomer::{Newcomer, left_unfinished};
 pub use plan::{Transfer, balance, portions};
 pub use refusal::{WayOn, doubt, is_doubt};
-pub(crate) use removal::removable;
 pub use saved::SavedViews;
 pub use shell::quote;
 pub(crate) use strangers::{bus_port, introduce};

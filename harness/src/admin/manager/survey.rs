@@ -7,6 +7,7 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use slotproof_model::recipe::membership::neediest_master;
 use slotproof_model::{Address, Flags, NodeId, SLOTS, Saved, SavedNode, Slot, SlotSet};
 
 use super::limits::MAX_NODES;
@@ -162,7 +163,7 @@ fn limit(access: &Access) -> Duration {
 
 impl Member {
     /// Asks a node about itself.
-    fn read(mut peer: Peer, pool: &Pool) -> io::Result<Self> {
+    pub(super) fn read(mut peer: Peer, pool: &Pool) -> io::Result<Self> {
         let seen = match peer.view() {
             Ok(view) => view.saved,
             Err(e) if peer.is_connected() => match Outsider::ask(&mut peer) {
@@ -478,8 +479,7 @@ impl Survey {
     /// Returns the master that needs a new replica most: one that owns slots, and of these the one
     /// with the fewest replicas. This node is left out.
     pub fn neediest_master(&self, except: &NodeId) -> Option<&Member> {
-        let others = self.masters().filter(|m| m.id != *except);
-        others.min_by_key(|m| (m.slots.is_empty(), self.replicas_of(&m.id)))
+        self.member(&neediest_master(&self.roles(), *except)?)
     }
 
     /// Returns the masters that own a slot in their own views.

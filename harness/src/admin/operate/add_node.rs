@@ -3,14 +3,23 @@
 use std::io;
 
 use slotproof_model::NodeId;
+use slotproof_model::recipe::membership::{Consent, Step, join};
+use slotproof_model::recipe::outcome::Goal;
 
-use super::blacklist::{BLACKLISTED, wait_for_blacklists};
+use super::blacklist::{Answer, BLACKLISTED, wait_for_blacklists};
+use super::{Run, change, destroy};
 use crate::admin::manager::health::report;
 use crate::admin::manager::{
-    Add, Console, Health, JOINING, Newcomer, Survey, enter, failed, wait_for_agreement, within,
+    AGREEMENT, Add, Console, Health, JOINING, Member, Newcomer, Survey, bus_port, enter, failed,
+    wait_for_agreement, within,
 };
+use crate::admin::observe::Reading;
+use crate::admin::readiness;
 use crate::admin::reshard::{Access, Peer};
 use crate::admin::resp::Value;
+
+const BAN: &str = "A node is ignored for a minute after del-node or CLUSTER FORGET. If that is the cause, run \
+                   this command again in a minute";
 
 /// `add-node`: adds an empty node to a cluster. If the node has joined already, only missing steps
 /// are done.
@@ -20,12 +29,19 @@ use crate::admin::resp::Value;
 pub fn add_node(console: &mut dyn Console, wanted: &Add, access: &Access) -> io::Result<()> {
     let (node, entry) = (&wanted.node, &wanted.entry);
     console.say(format_args!(">>> Adding node {node} to cluster {entry}"));
+    change(console, |console, run| add(console, run, wanted, access))
+}
+
+fn add(console: &mut dyn Console, run: &mut Run, wanted: &Add, access: &Access) -> io::Result<String> {
+    let (node, entry) = (&wanted.node, &wanted.entry);
+    let first = Survey::take(entry, access)?;
+    run.begin(console, &first, &[(Newcomer::ask(enter(node, access)?)?.id, node.clone())].into())?;
     let (mut survey, health) = wait_for_agreement(entry, access)?;
     report(console, &survey, &health, false);
     if !health.is_good() {
         return Err(failed(format!("the cluster is not in order: slotproof cluster fix {entry}")));
     }
-    let mut new = Newcomer::ask(enter(node, access)?)?;
+    let new = Newcomer::ask(enter(node, access)?)?;
     let replicates = survey.member(&new.id).map(|m| m.master);
     if let (Some(Some(old)), Some(name)) = (replicates, &wanted.master)
         && survey.find(name).map(|m| m.id) != Some(old)
@@ -50,93 +66,106 @@ pub fn add_node(console: &mut dyn Console, wanted: &Add, access: &Access) -> io:
             Some(master)
         }
     };
-    if replicates.is_some() {
-        console.say(format_args!(">>> {node} is part of this cluster already."));
-        if master.is_none() {
-            console.say(format_args!("[OK] Nothing was left to do."));
-            return Ok(());
-        }
+    let master = master.filter(|master| replicates.flatten() != Some(*master));
+    run.begin(console, &survey, &survey.shards_of(master.as_slice()))?;
+    run.warn_of_last_copies(console, &survey);
+    let host = survey.members.first().map(|it| it.id).filter(|_| replicates.is_none());
+    let steps = join(new.id, host, master);
+    if host.is_some() {
+        survey.members.push(Member::at(node, access)?);
     } else {
-        join(console, &mut survey, &mut new, false)?;
+        console.say(format_args!(">>> {node} is part of this cluster already."));
+        outlast_bans(&survey, new.id)?;
     }
-    if let Some(master) = master.filter(|m| replicates.flatten() != Some(*m)) {
-        console.say(format_args!(">>> Configure node as replica of {}.", survey.called(&master)));
-        replicate(&mut new.peer, &mut survey, master)?;
+    readiness::after_steps(&mut survey, &steps)?.enforce(console)?;
+    run.require(Goal::Joined(new.id));
+    run.intent.goals.extend(master.map(|master| Goal::Follows(new.id, master)));
+    send(console, &mut survey, &steps, false)?;
+    Ok(if steps.is_empty() { "Nothing was left to do." } else { "New node added correctly." }.into())
+}
+
+/// Sends the steps with which a member of the survey joins. With `has_functions`, it gets the
+/// functions of the cluster by replication.
+pub(super) fn send(
+    console: &mut dyn Console,
+    survey: &mut Survey,
+    steps: &[Step],
+    has_functions: bool,
+) -> io::Result<()> {
+    for step in steps {
+        let [new, other] = step.nodes();
+        match step {
+            Step::Meet(..) => meet(console, survey, new, other, has_functions)?,
+            Step::AwaitEpoch(..) => await_epoch(survey, new, other)?,
+            _ => {
+                console.detail(format_args!(">>> Configure node as replica of {}.", survey.called(&other)));
+                destroy::send(survey, *step, Consent::Spare)?;
+            }
+        }
     }
-    console.say(format_args!("[OK] New node added correctly."));
     Ok(())
 }
 
-/// Makes a node that has joined a replica, when it knows the config epoch of its master. It would announce
-/// the epoch 0 before that, which a master of Redis 8 can take for its own after a late heartbeat.
-pub(super) fn replicate(new: &mut Peer, survey: &mut Survey, master: NodeId) -> io::Result<()> {
+fn await_epoch(survey: &mut Survey, new: NodeId, master: NodeId) -> io::Result<()> {
     let knows_epoch = within(JOINING, || {
         let [epoch, _] = survey.peer(&master)?.epochs()?;
-        Ok(new.view()?.saved.nodes.iter().any(|seen| seen.id == master && seen.config_epoch.0 == epoch))
+        let view = survey.peer(&new)?.view()?.saved.nodes;
+        Ok(view.iter().any(|seen| seen.id == master && seen.config_epoch.0 == epoch))
     })?;
-    if !knows_epoch {
-        return Err(failed(format!(
-            "{} does not hear of the config epoch of {}",
-            new.address(),
-            survey.called(&master)
-        )));
-    }
-    new.command(&["CLUSTER", "REPLICATE", master.as_str()])
+    let [new, master] = [new, master].map(|id| survey.called(&id));
+    knows_epoch
+        .then_some(())
+        .ok_or_else(|| failed(format!("{new} does not hear of the config epoch of {master}")))
 }
 
-/// Joins the empty node at `node` to a cluster. A node that will replicate gets the functions that way.
-pub(super) fn admit(
-    console: &mut dyn Console,
-    survey: &mut Survey,
-    node: &str,
-    replicates: bool,
-) -> io::Result<()> {
-    let mut new = Newcomer::ask(enter(node, &survey.access)?)?;
-    join(console, survey, &mut new, replicates)
+/// Fails if the cluster drops a node within a few heartbeats. A MEET gets past a ban, and the next
+/// heartbeat that carries the ban removes the node again.
+fn outlast_bans(survey: &Survey, id: NodeId) -> io::Result<()> {
+    match within(AGREEMENT, || Ok(survey.again()?.members.iter().any(|it| it.seen(&id).is_none())))? {
+        false => Ok(()),
+        true => Err(failed(format!("the cluster has dropped {} again. {BAN}", survey.called(&id)))),
+    }
 }
 
 /// Joins a node to a cluster, also if an earlier attempt was interrupted.
-fn join(
+fn meet(
     console: &mut dyn Console,
     survey: &mut Survey,
-    new: &mut Newcomer,
+    id: NodeId,
+    host: NodeId,
     has_functions: bool,
 ) -> io::Result<()> {
+    let node = survey.called(&id);
+    let mut new = Newcomer::ask(enter(&node, &survey.access)?)?;
     let stranger = |id| id != new.id && survey.member(&id).is_none();
     let begun =
         new.me.slots.is_empty() && new.me.master.is_none() && !new.view.iter().any(|n| stranger(n.id));
     if !new.is_empty()? || !begun {
         return Err(new.is_not_empty(""));
     }
-    let (id, node) = (new.id, new.peer.address());
-    if wait_for_blacklists(console, survey, id, &node)? {
+    let ban = wait_for_blacklists(console, survey, id, &node)?;
+    if ban == Answer::Listed {
         // Someone may have used the node meanwhile.
-        *new = Newcomer::ask(enter(&node, &survey.access)?)?;
-        return join(console, survey, new, has_functions);
+        return meet(console, survey, id, host, has_functions);
     }
     if !has_functions {
         functions(console, survey, &mut new.peer)?;
     }
     console.detail(format_args!(">>> Send CLUSTER MEET to node {node} to make it join the cluster."));
-    let host = survey.members.first_mut().ok_or_else(|| failed("no node was asked"))?;
-    let (ip, port) = host.peer.for_meet()?;
-    let own = host.view.iter().find(|n| n.id == host.id).map_or(0, |n| n.address.cport);
-    let mut words = vec!["CLUSTER".to_string(), "MEET".into(), ip, port.to_string()];
-    words.extend((own != 0).then(|| own.to_string()));
-    new.peer.command(&words)?;
+    let (ip, port) = survey.peer(&host)?.for_meet()?;
+    new.peer.command(&["CLUSTER", "MEET", &ip, &port.to_string(), &bus_port(survey, &host).to_string()])?;
     // Older servers do not show their blacklist, and learn of the node when it ends.
     let joined = within(BLACKLISTED, || {
         let mut survey = survey.again()?;
         let known = survey.member(&id).is_some() && Health::of(&mut survey)?.agree();
-        Ok(known && new.peer.text(&["CLUSTER", "INFO"])?.lines().any(|l| l.trim() == "cluster_state:ok"))
+        Ok(known && Reading::take(&mut new.peer)?.is_cluster_up() == Some(true))
     })?;
     if !joined {
         return Err(failed(format!(
-            "{node} was told to join, but not all nodes know each other after {BLACKLISTED:?}. A node is ignored for a \
-             minute after del-node or CLUSTER FORGET. If that is the cause, run this command again in a minute"
+            "{node} was told to join, but not all nodes know each other after {BLACKLISTED:?}. {BAN}"
         )));
     }
-    Ok(())
+    if ban == Answer::Denied { outlast_bans(survey, id) } else { Ok(()) }
 }
 
 /// Copies the functions of the cluster to a new node, because every node must have them. Old

@@ -14,28 +14,28 @@ pub(super) const BLACKLISTED: Duration = Duration::from_secs(75);
 
 /// What a member says about a node that it does not know. The greatest answer stands for the cluster.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Answer {
+pub(super) enum Answer {
     NotListed,
     Denied,
     Listed,
 }
 
-/// Waits until no member spreads a blacklist with this empty node. Returns whether it had to wait.
+/// Waits until no member spreads a blacklist with this empty node. Returns the first answer.
 pub(super) fn wait_for_blacklists(
     console: &mut dyn Console,
     survey: &mut Survey,
     id: NodeId,
     node: &str,
-) -> io::Result<bool> {
+) -> io::Result<Answer> {
     let mut answer = ask(survey, id)?;
     if answer == Some(Answer::Denied) {
         console.say(format_args!(
             "[WARNING] CLUSTER FORGET is denied, so no blacklist can be seen. If {node} was removed in the last minute, \
-             the cluster can drop it again after it has joined."
+             the cluster drops it again, and this command fails."
         ));
     }
     if answer != Some(Answer::Listed) {
-        return Ok(false);
+        return Ok(answer.unwrap_or(Answer::NotListed));
     }
     console.say(format_args!(">>> {node} was just removed. Waiting up to a minute, until it may join."));
     // That all members know the node does not end the wait: they do so for a moment after each MEET.
@@ -49,7 +49,7 @@ pub(super) fn wait_for_blacklists(
              command again when cluster-blacklist-ttl has passed"
         )));
     }
-    Ok(true)
+    Ok(Answer::Listed)
 }
 
 /// Asks the members that do not know the node. Only FORGET shows a blacklist: for an unknown node it

@@ -4,12 +4,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
+use slotproof_model::recipe::membership::{Consent, Step};
+use slotproof_model::recipe::outcome::Goal;
 use slotproof_model::{Epoch, NodeId, SLOTS, SavedNode, SlotSet};
 
+use super::{Run, change, destroy};
 use crate::admin::manager::layout::{Roles, offending, roles, shares};
 use crate::admin::manager::{
-    Console, JOINING, Newcomer, accepted, check, enter, failed, ranges_text, set_of, within,
+    Console, JOINING, Member, Newcomer, Survey, accepted, check, enter, failed, ranges_text, set_of, within,
 };
+use crate::admin::readiness;
 use crate::admin::reshard::Access;
 
 /// The cluster to create.
@@ -49,6 +53,12 @@ impl<'a> Plan<'a> {
         node.master == self.masters.get(&node.id).copied()
     }
 
+    /// Returns a step for each replica that does not have its master yet.
+    fn replications(&self, nodes: &[Newcomer]) -> Vec<Step> {
+        let missing = self.roles.replicas.iter().filter(|(i, _)| !self.has_its_master(&nodes[*i].me));
+        missing.map(|&(i, master)| Step::Replicate(nodes[i].id, nodes[master].id)).collect()
+    }
+
     fn knows_all(&self, view: &[SavedNode]) -> bool {
         view.len() == self.slots.len() + self.masters.len()
     }
@@ -80,9 +90,24 @@ impl<'a> Plan<'a> {
 /// # Errors
 /// When a node cannot be used, the plan is not accepted, or a node refuses.
 pub fn create(console: &mut dyn Console, wanted: &Create, access: &Access) -> io::Result<()> {
+    change(console, |console, run| {
+        let ask = |address: &String| {
+            Newcomer::ask(enter(address, access)?).and_then(|_| Member::at(address, access))
+        };
+        let members = wanted.nodes.iter().map(ask).collect::<io::Result<_>>()?;
+        let entry = wanted.nodes.first().cloned().unwrap_or_default();
+        let mut survey = Survey { entry, access: access.clone(), members, absent: Vec::new() };
+        run.begin_with_all(console, &survey)?;
+        form(console, run, &mut survey, wanted)?;
+        check(console, &survey.entry, access, false)?;
+        Ok("The cluster is created.".into())
+    })
+}
+
+fn form(console: &mut dyn Console, run: &mut Run, survey: &mut Survey, wanted: &Create) -> io::Result<()> {
     let mut nodes: Vec<Newcomer> = Vec::with_capacity(wanted.nodes.len());
     for address in &wanted.nodes {
-        let node = Newcomer::ask(enter(address, access)?)?;
+        let node = Newcomer::ask(enter(address, &survey.access)?)?;
         if nodes.iter().any(|n| n.id == node.id) {
             return Err(failed(format!("[ERR] Node {address} is named twice.")));
         }
@@ -140,11 +165,13 @@ pub fn create(console: &mut dyn Console, wanted: &Create, access: &Access) -> io
             ">>> An interrupted run has configured {begun} of these nodes already. Only the missing steps are done."
         ));
     }
+    readiness::after_steps(survey, &plan.replications(&nodes))?.enforce(console)?;
     if !accepted(console, wanted.yes, "Can I set the above configuration? (type 'yes' to accept): ")? {
         return Err(failed("the configuration was not accepted: nothing was done"));
     }
-    configure(console, &mut nodes, &plan)?;
-    check(console, &wanted.nodes[0], access, false)
+    run.require(Goal::InOrder);
+    plan.masters.iter().for_each(|(replica, master)| run.require(Goal::Follows(*replica, *master)));
+    configure(console, survey, &mut nodes, &plan)
 }
 
 fn show(console: &mut dyn Console, nodes: &[Newcomer], roles: &Roles, shares: &[(u16, u16)]) {
@@ -170,7 +197,12 @@ fn show(console: &mut dyn Console, nodes: &[Newcomer], roles: &Roles, shares: &[
 
 /// Does the missing steps. Slots are assigned before epochs, and epochs before the first MEET, so
 /// that a later run can recognise an interrupted one.
-fn configure(console: &mut dyn Console, nodes: &mut [Newcomer], plan: &Plan<'_>) -> io::Result<()> {
+fn configure(
+    console: &mut dyn Console,
+    survey: &mut Survey,
+    nodes: &mut [Newcomer],
+    plan: &Plan<'_>,
+) -> io::Result<()> {
     go_on(console)?;
     for node in nodes.iter_mut().filter(|n| n.me.slots.is_empty()) {
         let Some(slots) = plan.slots.get(&node.id) else { continue };
@@ -203,12 +235,9 @@ fn configure(console: &mut dyn Console, nodes: &mut [Newcomer], plan: &Plan<'_>)
         let seen = node.peer.view()?.saved.nodes;
         Ok(plan.knows_all(&seen) && seen.iter().all(|n| plan.has_its_slots(n)))
     })?;
-    for &(i, master) in &plan.roles.replicas {
-        let id = nodes[master].id;
-        if nodes[i].me.master != Some(id) {
-            nodes[i].peer.command(&["CLUSTER", "REPLICATE", id.as_str()])?;
-            go_on(console)?;
-        }
+    for step in plan.replications(nodes) {
+        destroy::send(survey, step, Consent::Spare)?;
+        go_on(console)?;
     }
     wait(console, nodes, "learn the master of each replica", |node| {
         Ok(node.peer.view()?.saved.nodes.iter().all(|n| plan.has_its_master(n)))

@@ -3,73 +3,117 @@
 use std::io;
 
 use slotproof_model::NodeId;
+use slotproof_model::recipe::membership::{Consent, Step};
+use slotproof_model::recipe::outcome::Goal;
 
-use crate::admin::manager::removal::{may_leave, without_slots};
-use crate::admin::manager::{Console, Survey, failed, jobs};
+use super::replace::follow::await_file;
+use super::{MemberOptions, Run, change, destroy};
+use crate::admin::manager::removal::{named, removable};
+use crate::admin::manager::{Console, Member, Survey, jobs};
+use crate::admin::observe::Reading;
+use crate::admin::readiness;
 use crate::admin::reshard::Access;
 
 /// `del-node`: makes all other nodes forget a node, and resets it. A node that does not answer is
 /// only forgotten. Other nodes that do not answer are left out if the cluster has lost them too.
 ///
 /// # Errors
-/// When there is no such node, when it has slots or is getting some, when the last copy of a key may be
-/// deleted, and when a node refuses.
+/// When there is no such node, when it has slots or is getting some, when the last copy of a key
+/// may be deleted, when its master would refuse writes, and when a node refuses.
 pub fn del_node(console: &mut dyn Console, entry: &str, node: &str, access: &Access) -> io::Result<()> {
+    del_node_with(console, entry, node, access, &MemberOptions::default())
+}
+
+/// Like [`del_node`], with all options.
+///
+/// # Errors
+/// As [`del_node`].
+pub fn del_node_with(
+    console: &mut dyn Console,
+    entry: &str,
+    node: &str,
+    access: &Access,
+    options: &MemberOptions,
+) -> io::Result<()> {
     console.say(format_args!(">>> Removing node {node} from cluster {entry}"));
-    let mut survey = Survey::take(entry, access)?;
-    let (id, address) = without_slots(&survey, node)?;
-    jobs::none_at(console, &mut survey, id)?;
-    if let Some(condition) = may_leave(&mut survey, id, &address)? {
-        console.say(format_args!("[WARNING] This keeps all keys only if {condition}."));
+    change(console, |console, run| {
+        let mut survey = Survey::take(entry, access)?;
+        if named(&survey, node).is_err()
+            && let Some(address) = find_forgotten(&mut survey, node)
+        {
+            survey = Survey::take(&address, access)?;
+        }
+        let (id, address) = named(&survey, node)?;
+        run.begin(console, &survey, &survey.shards_of(&[id]))?;
+        remove(console, run, &mut survey.again()?, id, options.consent())?;
+        run.warn_of_last_copies(console, &survey);
+        Ok(format!("{address} has left the cluster."))
+    })
+}
+
+/// Returns the address of a node that an interrupted run has made all others forget, and has not
+/// reset. If it is a replica, its master still lists its link.
+fn find_forgotten(survey: &mut Survey, node: &str) -> Option<String> {
+    let mut addresses = vec![node.to_string()];
+    for master in survey.members.iter_mut().filter(|m| m.is_master()) {
+        let reading = Reading::take(&mut master.peer).unwrap_or_default();
+        for link in (0..).map_while(|n| reading.field(&format!("slave{n}"))) {
+            let value = |key| link.split(',').find_map(|it| it.strip_prefix(key)).unwrap_or_default();
+            addresses.push(format!("{}:{}", value("ip="), value("port=")));
+        }
     }
+    addresses.into_iter().filter(|address| survey.find(address).is_none()).find(|address| {
+        Member::at(address, &survey.access).is_ok_and(|it| {
+            let knows_cluster = it.view.iter().any(|seen| survey.member(&seen.id).is_some());
+            knows_cluster && (address == node || it.id.as_str() == node)
+        })
+    })
+}
+
+/// Removes a node whose shard this run has claimed.
+pub(super) fn remove(
+    console: &mut dyn Console,
+    run: &mut Run,
+    survey: &mut Survey,
+    id: NodeId,
+    consent: Consent,
+) -> io::Result<()> {
+    let address = jobs::called(survey, &id);
+    let steps = removable(survey, id, consent)?;
+    jobs::none_at(console, survey, id)?;
+    readiness::after_steps(survey, &steps)?.enforce(console)?;
     if survey.members.len() + survey.absent.len() == 1 {
         console.say(format_args!(
             "[WARNING] {address} knows no other node. If a cluster still lists it, run this command with a node of that cluster."
         ));
     }
-    for other in survey.absent.iter().filter(|a| a.id != id) {
-        console.say(format_args!(
-            "[WARNING] {0} does not answer, so it cannot forget {address}. If it starts again, run this \
-             command again.",
-            other.address
-        ));
+    for absent in &survey.absent {
+        let effect = match absent.id == id {
+            true => "was not reset. It comes back to the cluster if it is started with its nodes.conf".into(),
+            false => format!("cannot forget {address}. If it starts again, run this command again"),
+        };
+        console.say(format_args!("[WARNING] {} does not answer, so it {effect}.", absent.address));
     }
+    if let Some(master) = survey.member(&id).and_then(|it| it.master)
+        && let Ok(master) = survey.peer(&master)
+    {
+        await_file(console, master);
+    }
+    run.require(Goal::Left(id));
     console.detail(format_args!(">>> Sending CLUSTER FORGET messages to the cluster..."));
-    let others: Vec<NodeId> = survey.members.iter().map(|m| m.id).filter(|other| *other != id).collect();
-    for other in &others {
-        if survey.member(other).is_some_and(|m| m.master == Some(id)) {
-            let new = survey.neediest_master(&id);
-            let new = new.map(|m| m.id).ok_or_else(|| failed("no other master is left"))?;
-            console.say(format_args!(
-                ">>> {} becomes a replica of {}",
-                survey.called(other),
-                survey.called(&new)
-            ));
-            survey.peer(other)?.command(&["CLUSTER", "REPLICATE", new.as_str()])?;
-        }
-    }
-    for other in &others {
-        let knows = survey.member(other).is_some_and(|m| m.view.iter().any(|n| n.id == id));
-        if knows {
-            survey.peer(other)?.command(&["CLUSTER", "FORGET", id.as_str()])?;
-        }
-    }
-    if survey.member(&id).is_none() {
-        console.say(format_args!(
-            "[WARNING] {address} does not answer, so it was not reset. It comes back to the cluster if it is started with its nodes.conf."
-        ));
-        return Ok(());
-    }
-    console.detail(format_args!(">>> Sending CLUSTER RESET SOFT to the deleted node."));
-    // A node refuses this while a hand-over is being decided. The others have forgotten it by now, so
-    // the whole command could not be repeated.
-    for _ in 0..100 {
-        match survey.peer(&id)?.command(&["CLUSTER", "RESET", "SOFT"]) {
-            Err(e) if e.to_string().contains("is being decided") => {
-                std::thread::sleep(std::time::Duration::from_millis(100));
+    for step in steps {
+        match step {
+            Step::Replicate(replica, master) => {
+                let [replica, master] = [replica, master].map(|id| survey.called(&id));
+                console.say(format_args!(">>> {replica} becomes a replica of {master}"));
             }
-            done => return done,
+            Step::Reset(_) => {
+                console.detail(format_args!(">>> Sending CLUSTER RESET SOFT to the deleted node."))
+            }
+            Step::Forget(at, _) if survey.member(&at).is_some_and(|it| it.seen(&id).is_none()) => continue,
+            _ => {}
         }
+        destroy::send(survey, step, consent)?;
     }
-    survey.peer(&id)?.command(&["CLUSTER", "RESET", "SOFT"])
+    Ok(())
 }

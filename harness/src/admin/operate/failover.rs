@@ -4,13 +4,20 @@ use std::collections::BTreeSet;
 use std::io;
 use std::time::Duration;
 
-use slotproof_model::NodeId;
+use slotproof_model::recipe::membership::Consent;
+use slotproof_model::recipe::outcome::Goal;
+use slotproof_model::{Flags, NodeId};
 
+use super::replace::follow::await_file;
+use super::{MemberOptions, Run, change, destroy};
 use crate::admin::manager::candidate::{Candidate, Start};
-use crate::admin::manager::info::Info;
-use crate::admin::manager::{Console, Member, Survey, Way, failed, jobs, obstacle, old_votes, quote, within};
+use crate::admin::manager::sightings::Addresses;
+use crate::admin::manager::{
+    Console, Member, Survey, Way, copies, failed, jobs, obstacle, old_votes, quote, within,
+};
+use crate::admin::observe::{Link, Reading};
+use crate::admin::readiness;
 use crate::admin::reshard::{Access, Peer};
-use crate::admin::resp::info_field;
 
 /// How long to wait for the replica. A node ends an unsuccessful manual failover after five
 /// seconds.
@@ -28,35 +35,79 @@ const SYNCHRONISATION: Duration = Duration::from_secs(60);
 /// When an agreed failover could lose keys. When the replica refuses, does not become a master in time, or
 /// does so at an old epoch. The error names the cause if it can be found.
 pub fn failover(console: &mut dyn Console, entry: &str, way: Way, access: &Access) -> io::Result<()> {
-    let mut survey = Survey::take(entry, access)?;
+    failover_with(console, entry, way, access, &MemberOptions::default())
+}
+
+/// Like [`failover`], with all options.
+///
+/// # Errors
+/// As [`failover`].
+pub fn failover_with(
+    console: &mut dyn Console,
+    entry: &str,
+    way: Way,
+    access: &Access,
+    options: &MemberOptions,
+) -> io::Result<()> {
+    change(console, |console, run| {
+        let mut survey = Survey::take(entry, access)?;
+        let replica = survey.members.first().map(Member::role).ok_or_else(|| failed("no node answers"))?;
+        // Without this answer, neither the data of the replica nor the result could be checked.
+        replication(survey.peer(&replica.id)?)?;
+        // A reshard may be waiting for the successor of a failed master, so its claim must not stop this.
+        let is_rescue = way != Way::Agreed && replica.master.is_some_and(|id| survey.member(&id).is_none());
+        let shard = if is_rescue { Addresses::new() } else { survey.shards_of(&[replica.id]) };
+        run.begin(console, &survey, &shard)?;
+        if way == Way::Agreed && !options.discard_last_copy {
+            run.narrow_to(console, &survey, &[replica.id])?;
+        }
+        if !is_rescue {
+            survey = survey.again()?;
+        }
+        readiness::after_steps(&mut survey, &[way.step(replica.id)])?.enforce(console)?;
+        promote(console, run, survey, way, options.consent())?;
+        Ok(format!("{entry} is a master now."))
+    })
+}
+
+/// Promotes the first member of a survey, whose shard this run has claimed.
+pub(super) fn promote(
+    console: &mut dyn Console,
+    run: &mut Run,
+    mut survey: Survey,
+    way: Way,
+    consent: Consent,
+) -> io::Result<()> {
+    let entry = survey.entry.clone();
     let id = survey.members.first().map(|m| m.id).ok_or_else(|| failed("no node answers"))?;
-    // Without this answer, neither the data of the replica nor the result could be checked.
-    field(survey.peer(&id)?, &["INFO", "replication"], "role")?;
+    run.require(Goal::Leads(id));
     let attempts = if way == Way::Agreed { 2 } else { 1 };
     for attempt in 1..=attempts {
         if attempt > 1 {
             console.say(format_args!("[WARNING] {entry} did not become a master. Trying once more."));
         }
-        // A master refuses the command itself.
-        if let Some(master) = survey.member(&id).and_then(|m| m.master) {
-            match way {
-                Way::Agreed => prepare(console, &mut survey, id, master)?,
-                Way::Force | Way::Takeover => warn(console, &mut survey, id, way)?,
-            }
+        let master = survey.member(&id).and_then(|m| m.master);
+        match (master, way) {
+            (Some(master), Way::Agreed) => prepare(console, &mut survey, id, master, consent)?,
+            (Some(_), Way::Force | Way::Takeover) => warn(console, &mut survey, id, way)?,
+            // A master refuses the command itself.
+            (None, _) => {}
         }
         // A takeover has no election, and may keep its epoch.
         let replaced = config_epoch(survey.peer(&id)?)?.filter(|_| way != Way::Takeover);
-        survey.peer(&id)?.command(way.words())?;
+        destroy::send(&mut survey, way.step(id), consent)?;
         let peer = survey.peer(&id)?;
-        let is_master = || Ok(field(peer, &["INFO", "replication"], "role")?.as_deref() == Some("master"));
-        if within(LIMIT, is_master)? {
-            if replaced.zip(config_epoch(survey.peer(&id)?)?).is_some_and(|(replaced, own)| own <= replaced) {
+        if within(LIMIT, || Ok(replication(peer)?.is_master() == Some(true)))? {
+            if replaced.zip(config_epoch(peer)?).is_some_and(|(replaced, own)| own <= replaced) {
                 return Err(failed(format!(
                     "{entry} was promoted by the votes of its last election, at an old epoch. It will lose the slots \
                      again, with the writes that it confirms until then"
                 )));
             }
-            console.say(format_args!("[OK] {entry} is a master now."));
+            // A master that has failed meanwhile was replaced by an ordinary election, without its last writes.
+            let has_failed =
+                peer.view()?.saved.nodes.iter().any(|it| Some(it.id) == master && it.flags.any(Flags::FAIL));
+            run.intent.retired.extend(master.filter(|_| way != Way::Agreed || !has_failed));
             return Ok(());
         }
         if let Some(why) = obstacle(&mut survey, &id, Start::Command)? {
@@ -76,6 +127,7 @@ fn prepare(
     survey: &mut Survey,
     replica: NodeId,
     master: NodeId,
+    consent: Consent,
 ) -> io::Result<()> {
     let entry = survey.entry.clone();
     // The master would stop its writes for a replica that cannot catch up with it.
@@ -86,9 +138,8 @@ fn prepare(
     if survey.member(&master).is_none() && (!has_link || survey.is_suspected(&master)) {
         return Err(failed(format!("the master of {entry} seems to be down. --force does not wait for it")));
     }
-    if !has_link {
-        await_link(console, survey.peer(&replica)?)?;
-    }
+    await_link(console, survey, replica, consent)?;
+    await_file(console, survey.peer(&replica)?);
     if old_votes::are_possible(survey.peer(&replica)?)? {
         old_votes::outwait(console, survey.peer(&replica)?)?;
     }
@@ -116,12 +167,28 @@ fn prepare(
 }
 
 /// Without a link the replica may have none of the data, and still the offset of its master (H92).
-fn await_link(console: &mut dyn Console, replica: &mut Peer) -> io::Result<()> {
-    let at = replica.address();
-    console.say(format_args!(">>> Waiting until {at} has the data of its master"));
-    let has_link = within(SYNCHRONISATION, || match console.stopped() {
-        true => Err(io::Error::new(io::ErrorKind::Interrupted, "stopped: the failover has not begun")),
-        false => is_linked(replica),
+fn await_link(
+    console: &mut dyn Console,
+    survey: &mut Survey,
+    replica: NodeId,
+    consent: Consent,
+) -> io::Result<()> {
+    let at = survey.called(&replica);
+    let mut is_waiting = false;
+    let has_link = within(SYNCHRONISATION, || {
+        if is_linked(survey.peer(&replica)?)? {
+            return Ok(true);
+        }
+        if consent != Consent::Last {
+            copies::none_ahead(survey, &survey.sight(&[replica]), |_| true)?;
+        }
+        if !std::mem::replace(&mut is_waiting, true) {
+            console.say(format_args!(">>> Waiting until {at} has the data of its master"));
+        }
+        match console.stopped() {
+            true => Err(io::Error::new(io::ErrorKind::Interrupted, "stopped: the failover has not begun")),
+            false => Ok(false),
+        }
     })?;
     has_link.then_some(()).ok_or_else(|| {
         failed(format!(
@@ -132,7 +199,7 @@ fn await_link(console: &mut dyn Console, replica: &mut Peer) -> io::Result<()> {
 }
 
 fn is_linked(replica: &mut Peer) -> io::Result<bool> {
-    Ok(field(replica, &["INFO", "replication"], "master_link_status")?.as_deref() == Some("up"))
+    Ok(replication(replica)?.link() == Some(Link::Up))
 }
 
 /// Returns an open slot of the master whose move the replica would not continue (H11).
@@ -142,7 +209,7 @@ fn unknown_open_slot(survey: &mut Survey, replica: NodeId, master: NodeId) -> io
     // With this rule the slots are in the stream, and the replica shows only one that it lacks.
     for id in [replica, master] {
         let Ok(peer) = survey.peer(&id) else { return Ok(Some(slot.into())) };
-        let info = crate::admin::observe::Reading::take_sections(peer, &[])?;
+        let info = Reading::take_sections(peer, &[])?;
         if !info.rules(peer)?.is_some_and(|rules| rules.replicas_know_open_slots) {
             return Ok(Some(slot.into()));
         }
@@ -174,7 +241,7 @@ fn open_slots(survey: &Survey, id: NodeId) -> BTreeSet<(u16, NodeId, bool)> {
 fn warn(console: &mut dyn Console, survey: &mut Survey, replica: NodeId, way: Way) -> io::Result<()> {
     let entry = survey.entry.clone();
     let peer = survey.peer(&replica)?;
-    if field(peer, &["INFO", "replication"], "master_link_down_since_seconds")?.as_deref() == Some("-1") {
+    if replication(peer)?.unlinked_seconds() == Some(u64::MAX) {
         console.say(format_args!(
             "[WARNING] {entry} has not reached its master since its start, so it may lack all keys."
         ));
@@ -190,10 +257,9 @@ fn warn(console: &mut dyn Console, survey: &mut Survey, replica: NodeId, way: Wa
 
 /// Returns the config epoch of a master, or that of a replica's master, unless the node refuses.
 fn config_epoch(peer: &mut Peer) -> io::Result<Option<u64>> {
-    Ok(Info::ask(peer, &["CLUSTER", "INFO"])?.ok().and_then(|info| info.number("cluster_my_epoch")))
+    Ok(Reading::take(peer)?.number("cluster_my_epoch"))
 }
 
-/// Returns a field of a reply that consists of `name:value` lines.
-fn field(peer: &mut Peer, words: &[&str], name: &str) -> io::Result<Option<String>> {
-    Ok(info_field(&peer.text(words)?, name).map(String::from))
+fn replication(peer: &mut Peer) -> io::Result<Reading> {
+    Reading::take_sections(peer, &["replication"])?.required(peer)
 }

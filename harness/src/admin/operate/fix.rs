@@ -20,12 +20,13 @@
 use std::io;
 
 use slotproof_model::NodeId;
+use slotproof_model::recipe::outcome::Goal;
 
-use super::found_jobs;
 use super::kept::{read_back, with_doubts};
 use super::misplaced::bring_home;
 use super::moves::{look_again, resume_journals};
 use super::slots::{SlotRepairs, is_up};
+use super::{change, found_jobs};
 use crate::admin::manager::health::{report, report_hidden, with_hidden};
 use crate::admin::manager::hidden::Hidden;
 use crate::admin::manager::jobs::{Job, Jobs};
@@ -88,15 +89,36 @@ pub fn fix_with(
     options: &FixOptions,
     how: &MoveOptions,
 ) -> io::Result<()> {
+    change(console, |console, run| {
+        // The node at `entry` may stay out of its cluster until it is let in.
+        if let Ok(first) = Survey::take(entry, access) {
+            run.begin_with_all(console, &first)?;
+            run.warn_of_last_copies(console, &first);
+        }
+        let (mut survey, mut health) = assemble(console, entry, access, options, how)?;
+        run.begin_with_all(console, &survey)?;
+        let (jobs, has_cancelled) = found_jobs::cancel(console, &mut survey, how.yes, options.take_back)?;
+        if has_cancelled {
+            (survey, health) = look_again(&survey)?;
+        }
+        if jobs.under_way().next().is_some() {
+            only_check(console, &mut survey, &health, &jobs, options)?;
+            return Ok("No slot needs a repair. The jobs that are under way go on.".into());
+        }
+        run.require(Goal::InOrder);
+        repair(console, (survey, health), &jobs, options, how).map(|()| "The cluster is in order.".into())
+    })
+}
+
+/// Makes the repairs in their order, while no job is under way.
+fn repair(
+    console: &mut dyn Console,
+    (survey, health): (Survey, Health),
+    jobs: &Jobs,
+    options: &FixOptions,
+    how: &MoveOptions,
+) -> io::Result<()> {
     let wanted = options.wanted;
-    let (mut survey, mut health) = assemble(console, entry, access, options, how)?;
-    let (jobs, has_cancelled) = found_jobs::cancel(console, &mut survey, how.yes, options.take_back)?;
-    if has_cancelled {
-        (survey, health) = look_again(&survey)?;
-    }
-    if jobs.under_way().next().is_some() {
-        return only_check(console, &mut survey, &health, &jobs, options);
-    }
     let (mut survey, mut health, mut hidden) = with_hidden((survey, health))?;
     survey.uses_one_database()?;
     report(console, &survey, &health, wanted.search_multiple_owners);
@@ -146,7 +168,7 @@ pub fn fix_with(
         (survey, health, hidden) = with_hidden(look_again(&survey)?)?;
     }
     if !health.uncovered.is_empty() {
-        slots.cover(console, &mut survey, &health, &hidden)?;
+        slots.cover(console, &mut survey, &health, &hidden, wanted.with_unreachable_masters)?;
         (survey, health, hidden) = with_hidden(look_again(&survey)?)?;
     }
     if resume_journals(console, &survey, options.take_back, &mut slots.doubts)? {
@@ -219,7 +241,6 @@ fn only_check(
         jobs.refuse(survey, |_| true).map_err(|e| failed(format!("no slot was repaired, because {e}")))?;
     }
     with_doubts(Ok(()), &read_back(console, survey, options.restore_kept)?)?;
-    console.say(format_args!("[OK] No slot needs a repair. The jobs that are under way go on."));
     survey.all_answer()
 }
 

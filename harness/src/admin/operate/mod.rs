@@ -1,14 +1,19 @@
-//! The commands that explore a change before they make it: `reshard`, `rebalance`, `replace` and `fix`.
+//! Each command that changes a cluster. They share one contract:
 //!
-//! They stand above [`planner`](super::planner), which explores the steps, and above
-//! [`manager`](super::manager), which surveys the cluster and has the commands that need no plan.
+//! 1. `run` claims the shards, and notes the history of each node.
+//! 2. The command checks the state that it is about to make, and may [plan](super::planner) its steps.
+//! 3. Only `destroy` sends a step that empties a node, after a fresh reading.
+//! 4. Only `finish` reports success, if the model grants it.
 
 mod add_node;
 mod atomic;
 mod blacklist;
+mod claim;
 mod create;
 mod del_node;
+mod destroy;
 mod failover;
+mod finish;
 mod fix;
 mod found_jobs;
 mod gate;
@@ -20,17 +25,21 @@ mod owners;
 mod planned_repair;
 mod promote;
 mod replace;
+mod run;
 mod slots;
 mod strategy;
 mod watch;
 
 pub use add_node::add_node;
 pub use create::{Create, create};
-pub use del_node::del_node;
-pub use failover::failover;
+pub use del_node::{del_node, del_node_with};
+pub use destroy::MemberOptions;
+pub use failover::{failover, failover_with};
+pub(crate) use finish::change;
 pub use fix::{Fix, FixOptions, fix, fix_with};
 pub use moves::{move_slots, rebalance, rebalance_with, reshard, reshard_with};
 pub use planned_repair::carry_out;
 pub use replace::{ReplaceOptions, replace};
 pub(crate) use replace::{digest::read_keys, follow::synchronise};
+pub(crate) use run::Run;
 pub use strategy::MigrationOptions;

@@ -1,17 +1,18 @@
 //! The commands `reshard` and `rebalance`: their questions, their plans and the moves. Moves that
 //! an earlier run left open, and jobs that are under way, are finished first.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::ControlFlow;
 
 use slotproof_model::recipe::Diagnosis;
+use slotproof_model::recipe::outcome::Goal;
 use slotproof_model::{NodeId, SLOTS, Slot};
 
 use super::atomic::Migration;
 use super::gate::Gate;
 use super::kept::{read_back, with_doubts};
-use super::{MigrationOptions, found_jobs};
+use super::{MigrationOptions, Run, change, found_jobs};
 use crate::admin::manager::choose::{self, all_sources, master, number, taken, unknown};
 use crate::admin::manager::health::report;
 use crate::admin::manager::shell::quote;
@@ -55,39 +56,41 @@ pub fn reshard_with(
     wanted: &Reshard,
     options: &MigrationOptions,
 ) -> io::Result<()> {
-    let mut survey = in_order(console, entry, access, options, "resharding")?;
-    let slots = match wanted.slots {
-        Some(n) => n,
-        None => ask_number(console)?,
-    };
-    let slots = number(slots)?;
-    let to = target(console, &survey, wanted.to.as_deref())?;
-    let from = sources(console, &survey, wanted.from.as_deref(), to)?;
-    let plan = taken(&survey, &from, to, slots);
-    console.detail(format_args!("\nReady to move {} slots.\n  Source nodes:", plan.len()));
-    let masters: Vec<&Member> = from.iter().filter_map(|id| survey.member(id)).collect();
-    let show = |console: &mut dyn Console, m: &Member| {
-        let text = m.described(survey.replicas_of(&m.id)).replace('\n', "\n    ");
-        console.detail(format_args!("    {text}"));
-    };
-    masters.iter().for_each(|m| show(console, m));
-    console.detail(format_args!("  Destination node:"));
-    survey.member(&to).into_iter().for_each(|m| show(console, m));
-    console.detail(format_args!("  Resharding plan:"));
-    for run in plan.chunk_by(|a, b| plan.len() > MAX_LISTED_SLOTS && a.from == b.from) {
-        let slots = match run {
-            [one] => format!("slot {}", one.slot),
-            _ => jobs::shown(&set_of(run.iter().map(|it| it.slot))),
+    change(console, |console, run| {
+        let mut survey = put_in_order(console, run, entry, access, options, "resharding")?;
+        let slots = match wanted.slots {
+            Some(n) => n,
+            None => ask_number(console)?,
         };
-        console.detail(format_args!("    Moving {slots} from {}", run[0].from));
-    }
-    if plan.is_empty() {
-        return Err(failed("the source nodes have no slots"));
-    }
-    if plan.len() < slots {
-        console.say(format_args!("[WARNING] The source nodes have {} slots only.", plan.len()));
-    }
-    propose(console, &mut survey, options, &plan)
+        let slots = number(slots)?;
+        let to = target(console, &survey, wanted.to.as_deref())?;
+        let from = sources(console, &survey, wanted.from.as_deref(), to)?;
+        let plan = taken(&survey, &from, to, slots);
+        console.detail(format_args!("\nReady to move {} slots.\n  Source nodes:", plan.len()));
+        let masters: Vec<&Member> = from.iter().filter_map(|id| survey.member(id)).collect();
+        let show = |console: &mut dyn Console, m: &Member| {
+            let text = m.described(survey.replicas_of(&m.id)).replace('\n', "\n    ");
+            console.detail(format_args!("    {text}"));
+        };
+        masters.iter().for_each(|m| show(console, m));
+        console.detail(format_args!("  Destination node:"));
+        survey.member(&to).into_iter().for_each(|m| show(console, m));
+        console.detail(format_args!("  Resharding plan:"));
+        for run in plan.chunk_by(|a, b| plan.len() > MAX_LISTED_SLOTS && a.from == b.from) {
+            let slots = match run {
+                [one] => format!("slot {}", one.slot),
+                _ => jobs::shown(&set_of(run.iter().map(|it| it.slot))),
+            };
+            console.detail(format_args!("    Moving {slots} from {}", run[0].from));
+        }
+        if plan.is_empty() {
+            return Err(failed("the source nodes have no slots"));
+        }
+        if plan.len() < slots {
+            console.say(format_args!("[WARNING] The source nodes have {} slots only.", plan.len()));
+        }
+        propose(console, run, &mut survey, options, &plan)
+    })
 }
 
 /// `reshard --ranges`: moves these slots to the master `to`, from whichever masters own them. Slots that
@@ -103,27 +106,29 @@ pub fn move_slots(
     options: &MigrationOptions,
 ) -> io::Result<()> {
     let slots = choose::existing(slots)?;
-    let mut survey = in_order(console, entry, access, options, "resharding")?;
-    let to = target(console, &survey, Some(to))?;
-    let plan = choose::gathered(&survey, &slots, to);
-    let (name, count) = (survey.called(&to), counted(plan.len(), "slot"));
-    if plan.is_empty() {
-        console.say(format_args!("[OK] {name} owns the {} already.", jobs::shown(&slots)));
-        return Ok(());
-    }
-    console.detail(format_args!("\nReady to move {count} to {name}."));
-    propose(console, &mut survey, options, &plan)
+    change(console, |console, run| {
+        let mut survey = put_in_order(console, run, entry, access, options, "resharding")?;
+        let to = target(console, &survey, Some(to))?;
+        let plan = choose::gathered(&survey, &slots, to);
+        let (name, count) = (survey.called(&to), counted(plan.len(), "slot"));
+        if plan.is_empty() {
+            return Ok(format!("{name} owns the {} already.", jobs::shown(&slots)));
+        }
+        console.detail(format_args!("\nReady to move {count} to {name}."));
+        propose(console, run, &mut survey, options, &plan)
+    })
 }
 
 /// Plans the moves of a reshard, asks the operator, and makes them. All have one target.
 fn propose(
     console: &mut dyn Console,
+    run: &mut Run,
     survey: &mut Survey,
     options: &MigrationOptions,
     plan: &[Move],
-) -> io::Result<()> {
+) -> io::Result<String> {
     show_ranges(console, survey, plan);
-    let choice = chosen(console, survey, plan, options)?;
+    let choice = plan_and_choose(console, run, survey, plan, options)?;
     if !accepted(
         console,
         options.moves.yes,
@@ -171,28 +176,30 @@ pub fn rebalance_with(
         // A simulation cancels no job.
         jobs::none_under_way(&mut Survey::take(entry, access)?)?;
     }
-    let mut survey = in_order(console, entry, access, options, "rebalancing")?;
-    let shares = wanted.shares(&survey)?;
-    if shares.transfers.is_empty() {
-        console.say(format_args!(
-            "*** No rebalancing needed! All nodes are within the {:.2}% threshold.",
-            wanted.threshold
-        ));
-        return Ok(());
-    }
-    let (count, total) = (shares.involved.len(), shares.total);
-    console.say(format_args!(">>> Rebalancing across {count} nodes. Total weight = {total:.2}"));
-    for t in &shares.transfers {
-        let (from, to) = (shares.involved[t.from].address(), shares.involved[t.to].address());
-        console.detail(format_args!("Moving {} slots from {from} to {to}", t.slots));
-    }
-    if wanted.simulate {
-        return Ok(());
-    }
-    let plan = shares.moves();
-    show_ranges(console, &survey, &plan);
-    let choice = chosen(console, &mut survey, &plan, options)?;
-    make(console, &mut survey, options, &plan, choice)
+    change(console, |console, run| {
+        let mut survey = put_in_order(console, run, entry, access, options, "rebalancing")?;
+        let shares = wanted.shares(&survey)?;
+        if shares.transfers.is_empty() {
+            console.say(format_args!(
+                "*** No rebalancing needed! All nodes are within the {:.2}% threshold.",
+                wanted.threshold
+            ));
+            return Ok("No slot had to move.".into());
+        }
+        let (count, total) = (shares.involved.len(), shares.total);
+        console.say(format_args!(">>> Rebalancing across {count} nodes. Total weight = {total:.2}"));
+        for t in &shares.transfers {
+            let (from, to) = (shares.involved[t.from].address(), shares.involved[t.to].address());
+            console.detail(format_args!("Moving {} slots from {from} to {to}", t.slots));
+        }
+        if wanted.simulate {
+            return Ok("This was a simulation: these slots were not moved.".into());
+        }
+        let plan = shares.moves();
+        show_ranges(console, &survey, &plan);
+        let choice = plan_and_choose(console, run, &mut survey, &plan, options)?;
+        make(console, &mut survey, options, &plan, choice)
+    })
 }
 
 /// Prints the ranges that move between each pair of masters.
@@ -209,12 +216,17 @@ fn show_ranges(console: &mut dyn Console, survey: &Survey, plan: &[Move]) {
 }
 
 /// Plans the moves, and returns the way in which they are made.
-fn chosen(
+fn plan_and_choose(
     console: &mut dyn Console,
+    run: &mut Run,
     survey: &mut Survey,
     plan: &[Move],
     options: &MigrationOptions,
 ) -> io::Result<Choice> {
+    run.narrow_to(console, survey, &Vec::from_iter(plan.iter().flat_map(|it| [it.from, it.to])))?;
+    for to in BTreeSet::from_iter(plan.iter().map(|it| it.to)) {
+        run.require(Goal::Owns(to, set_of(plan.iter().filter(|it| it.to == to).map(|it| it.slot))));
+    }
     let may_be_atomic = options.wanted()? != Strategy::KeyByKey;
     gate(survey, options).before_plan(console, survey, plan, may_be_atomic)?;
     let strategy = options.possible(console, survey, plan)?;
@@ -232,7 +244,7 @@ fn make(
     options: &MigrationOptions,
     plan: &[Move],
     Choice { atomic, checked }: Choice,
-) -> io::Result<()> {
+) -> io::Result<String> {
     // The plan and the questions have taken time.
     jobs::none_under_way(survey)?;
     let gate = gate(survey, options);
@@ -242,19 +254,15 @@ fn make(
             plan,
             checked.targets_were_empty,
         ),
-        None => run(console, survey, &options.moves, plan, checked, gate),
+        None => move_keys(console, survey, &options.moves, plan, checked, gate),
     }?;
-    console.say(format_args!(
-        "[OK] Moved {}. Next: slotproof audit {}",
-        counted(plan.len(), "slot"),
-        quote(&survey.entry)
-    ));
-    Ok(())
+    Ok(format!("Moved {}. Next: slotproof audit {}", counted(plan.len(), "slot"), quote(&survey.entry)))
 }
 
 /// Finishes interrupted moves, and returns the survey of a cluster without faults.
-fn in_order(
+fn put_in_order(
     console: &mut dyn Console,
+    run: &mut Run,
     entry: &str,
     access: &Access,
     options: &MigrationOptions,
@@ -262,6 +270,8 @@ fn in_order(
 ) -> io::Result<Survey> {
     let how = &options.moves;
     options.wanted()?;
+    // Any open slot is finished below, and must not belong to a run that is still at work.
+    run.begin_with_all(console, &Survey::take(entry, access)?)?;
     let (mut survey, mut health) = wait_for_agreement(entry, access)?;
     survey.uses_one_database()?;
     report(console, &survey, &health, false);
@@ -279,9 +289,16 @@ fn in_order(
         if !accepted(console, how.yes, question)? {
             return Err(failed("the open slots were not finished: nothing was done"));
         }
-        run(console, &survey, how, &unfinished, Checked::default(), gate(&survey, options).for_open_slots())
-            // The moves that were asked for are not made, so a doubt becomes a failure.
-            .map_err(|e| if is_doubt(&e) { failed(e.to_string()) } else { e })?;
+        move_keys(
+            console,
+            &survey,
+            how,
+            &unfinished,
+            Checked::default(),
+            gate(&survey, options).for_open_slots(),
+        )
+        // The moves that were asked for are not made, so a doubt becomes a failure.
+        .map_err(|e| if is_doubt(&e) { failed(e.to_string()) } else { e })?;
         (survey, health) = wait_for_agreement(entry, access)?;
     }
     let good = health.is_covered();
@@ -337,7 +354,7 @@ fn finishable(open: &OpenSlot) -> Option<Move> {
 }
 
 /// Makes moves key by key. If it is stopped in between, the error says how to continue.
-fn run(
+fn move_keys(
     console: &mut dyn Console,
     survey: &Survey,
     how: &MoveOptions,

@@ -3,7 +3,10 @@
 use std::io;
 use std::ops::ControlFlow;
 
-use crate::admin::manager::{self, Console, accepted, quote};
+use slotproof_model::recipe::outcome::Goal;
+
+use super::change;
+use crate::admin::manager::{self, Console, Survey, accepted, quote};
 use crate::admin::planner::{Limits, Sight, examine};
 use crate::admin::reshard::{Access, Gathered, Keep, Transport};
 
@@ -15,6 +18,20 @@ const MAX_ROUNDS: usize = 4;
 /// # Errors
 /// When a node refuses, or something is still wrong.
 pub fn carry_out(
+    console: &mut dyn Console,
+    entry: &str,
+    access: &Access,
+    limits: &Limits,
+    yes: bool,
+) -> io::Result<()> {
+    change(console, |console, run| {
+        run.begin_with_all(console, &Survey::take(entry, access)?)?;
+        run.require(Goal::InOrder);
+        repair(console, entry, access, limits, yes).map(|()| "The cluster is in order.".into())
+    })
+}
+
+fn repair(
     console: &mut dyn Console,
     entry: &str,
     access: &Access,

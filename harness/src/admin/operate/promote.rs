@@ -2,26 +2,39 @@
 
 use std::io;
 
+use slotproof_model::recipe::membership::Consent;
 use slotproof_model::{Flags, NodeId};
 
+use super::destroy;
 use crate::admin::manager::masterless::{Promotion, links, promotions};
 use crate::admin::manager::{Console, JOINING, Survey, accepted, counted, failed, within};
 
 impl Promotion {
-    /// Sends the commands. After each of them, all nodes must hear what the new master says.
+    /// Sends the commands. All nodes must hear of the new master before one can follow it.
     ///
     /// # Errors
     /// When a node refuses, or does not hear of the new master.
     pub(super) fn carry_out(&self, survey: &mut Survey) -> io::Result<()> {
-        for (at, line) in self.commands() {
-            let words: Vec<&str> = ["CLUSTER"].into_iter().chain(line.split(' ')).collect();
-            survey.peer(&at)?.command(&words)?;
-            if !within(JOINING, || Ok(is_known(&survey.again()?, &self.master)))? {
-                let master = survey.called(&self.master);
-                return Err(failed(format!("{master} is a master, but not all nodes have heard of it")));
-            }
+        let (takeover, slots, follow) = self.steps();
+        destroy::send(survey, takeover, Consent::Older)?;
+        self.await_news(survey)?;
+        if let Some(line) = slots {
+            survey
+                .peer(&self.master)?
+                .command(&Vec::from_iter(["CLUSTER"].into_iter().chain(line.split(' '))))?;
+            self.await_news(survey)?;
         }
-        Ok(())
+        follow.into_iter().try_for_each(|step| destroy::send(survey, step, Consent::Older))
+    }
+
+    fn await_news(&self, survey: &Survey) -> io::Result<()> {
+        if within(JOINING, || Ok(is_known(&survey.again()?, &self.master)))? {
+            return Ok(());
+        }
+        Err(failed(format!(
+            "{} is a master, but not all nodes have heard of it",
+            survey.called(&self.master)
+        )))
     }
 }
 

@@ -16,8 +16,8 @@ use super::moves::{operator, show_warnings, step, stopped};
 use crate::admin::manager::hidden::Hidden;
 use crate::admin::manager::troubles::{Holders, holders, masters, troubles};
 use crate::admin::manager::{
-    AGREEMENT, Console, Health, MoveOptions, PlanFirst, Survey, accepted, failed, masterless, not_explored,
-    ranges_text, set_of, within,
+    AGREEMENT, Console, Health, MoveOptions, PlanFirst, Survey, accepted, failed, forgotten, masterless,
+    not_explored, ranges_text, set_of, within,
 };
 use crate::admin::planner::{CheckedRepair, Checker};
 use crate::admin::reshard::{Gathered, Move, MoveStep, Operator, Transport};
@@ -131,16 +131,17 @@ impl<'a> SlotRepairs<'a> {
         survey: &mut Survey,
         health: &Health,
         hidden: &Hidden,
+        gives_up_masters: bool,
     ) -> io::Result<()> {
         console.say(format_args!(">>> Fixing slots coverage..."));
         let keys = holders(survey, hidden, &health.uncovered.iter().map(u16::from).collect::<Vec<_>>())?;
         let mut groups: [Vec<u16>; 3] = Default::default();
         keys.iter().for_each(|(slot, held)| groups[held.len().min(2)].push(*slot));
         masterless::not_at_replicas(survey, &set_of(groups[0].iter().copied()))?;
-        console.say(format_args!(
-            "[WARNING] If the cluster has forgotten a master of these slots (CLUSTER FORGET), its keys will be lost. To keep \
-             them, wait a minute, and run fix with the address of that master."
-        ));
+        if !groups[0].is_empty() && !gives_up_masters {
+            forgotten::none_runs(survey)?;
+        }
+        console.say(format_args!("[WARNING] {}", forgotten::UNSEEN));
         let mut operator = self.look(survey, health, keys)?;
         let mut sizes: BTreeMap<NodeId, usize> = survey.masters().map(|m| (m.id, m.slots.len())).collect();
         let mut declined = false;

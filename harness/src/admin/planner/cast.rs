@@ -124,11 +124,6 @@ impl<'a> Cast<'a> {
         self.nodes.iter().position(|n| n.id == *id).map(|n| format!("node_{n}"))
     }
 
-    /// Returns the names of all nodes except these.
-    pub(super) fn others(&self, not: &[NodeId]) -> Vec<String> {
-        self.nodes.iter().filter(|n| !not.contains(&n.id)).map(|n| self.name(&n.id)).collect()
-    }
-
     /// Returns the number of the first slot with this mark.
     pub(super) fn marked(&self, mark: u8) -> Option<usize> {
         self.classes.iter().position(|c| c.mark == mark)

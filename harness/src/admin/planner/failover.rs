@@ -22,7 +22,7 @@ use crate::admin::resp::info_field;
 /// A replica that shall replace its master.
 #[derive(Clone, Debug)]
 pub(super) struct Successor {
-    replica: NodeId,
+    pub(super) replica: NodeId,
     pub(super) master: NodeId,
     how: manager::Way,
     /// Whether the master does not answer.
@@ -166,13 +166,8 @@ impl Successor {
     }
 
     fn draft<'a>(&self, cast: &'a Cast<'a>, way: &Way) -> Draft<'a> {
-        let (replica, master) = (cast.name(&self.replica), cast.name(&self.master));
-        let word = match self.how {
-            _ if way.agreed => "",
-            manager::Way::Agreed => "",
-            manager::Way::Force => " FORCE",
-            manager::Way::Takeover => " TAKEOVER",
-        };
+        let master = cast.name(&self.master);
+        let step = if way.agreed { manager::Way::Agreed } else { self.how }.step(self.replica);
         let mut keys: Vec<Key> = Vec::new();
         keys.extend(cast.owned_by(&self.master).map(|slot| Key {
             name: "key",
@@ -193,7 +188,7 @@ impl Successor {
                 vec!["S6m", "L1", "L2", "S11", "S12"]
             },
             keys,
-            script: vec![format!("{replica}: FAILOVER{word}")],
+            script: vec![step.line(&|id| cast.name(id), true)],
             options: replacement_options(),
             unbinds_slots: true,
             rules: way.rules,

@@ -4,6 +4,7 @@ use std::io;
 
 use slotproof_model::NodeId;
 use slotproof_model::check::scenario::Options;
+use slotproof_model::recipe::membership::{Role, Step, join, leave};
 
 use super::cast::Cast;
 use super::cluster::Cluster;
@@ -14,6 +15,7 @@ use super::strategy::Tool;
 use super::trial::Trial;
 use super::{Faults, Limits, Part, Way, doubts, study};
 use crate::admin::manager::{Add, Survey};
+use crate::admin::readiness;
 use crate::admin::reshard::Peer;
 
 /// What these worlds leave out.
@@ -33,6 +35,8 @@ pub(super) struct Joiner {
 #[derive(Clone, Debug)]
 pub(super) struct Leaver {
     pub(super) id: NodeId,
+    /// Whether a new node takes its place, so that the shard keeps its number of copies.
+    pub(super) is_replaced: bool,
 }
 
 /// Plans `add-node`.
@@ -65,7 +69,9 @@ pub(super) fn add(survey: &mut Survey, wanted: &Add, limits: &Limits, way: Way) 
     snapshot.nodes.extend(joining.snapshot.nodes);
     snapshot.settings.extend(joining.settings);
     facts.extend(of_joiner);
-    let notes = doubts::notes(&snapshot, &facts);
+    let mut notes = doubts::notes(&snapshot, &facts);
+    survey.members.append(&mut new.members);
+    notes.warnings.extend(readiness::after_steps(survey, &join(id, Some(host), master))?.into_warnings()?);
     study::answer(&snapshot, &survey.entry, &[Box::new(Joiner { id, host, master })], (limits, way), notes)
 }
 
@@ -74,20 +80,35 @@ fn has_keys(node: &mut Peer) -> io::Result<bool> {
     Ok(node.shown_keys()? > 0 || node.hidden_keys()? > 0)
 }
 
-/// Returns a world without faults, and one for each kind of fault.
-fn trials(quiet: &Draft<'_>, faults: Faults) -> Vec<Trial> {
+/// Returns a world without faults, and one for each kind of fault. `copies` are the master of the
+/// key and its replicas, if the change empties one of them.
+fn trials(quiet: &Draft<'_>, faults: Faults, copies: &[NodeId]) -> Vec<Trial> {
     let mut trials = vec![Trial::new("", quiet)];
     let running: Vec<NodeId> = quiet.cast.nodes.iter().filter(|n| !n.is_down).map(|n| n.id).collect();
     let restart = Crash::new(("any", End::Restart), running.clone(), "a node crashes and restarts at once");
-    let death = |id: NodeId| Crash::new(("any", End::Death), vec![id], "a node fails permanently");
+    let death = |id: NodeId| match quiet.cast.nodes.iter().find(|n| n.id == id && copies.first() == Some(&id))
+    {
+        Some(master) => Crash::new(
+            ("master", End::Death),
+            vec![id],
+            format!("its master {} fails permanently", master.address),
+        ),
+        None => Crash::new(("any", End::Death), vec![id], "a node fails permanently"),
+    };
     let all: Vec<Crash> =
         [Crash::of_operator(), restart].into_iter().chain(running.into_iter().map(death)).collect();
     for crashes in combinations(&all, faults.crashes) {
         // The commands take less time than the node timeout, so they end before any election.
         let mut draft = quiet.with_unnoticed(&crashes);
-        // The key shows what the change does to the data of the nodes that are left.
-        let dead: Vec<String> = crashes.victims(End::Death).iter().map(|id| quiet.cast.name(id)).collect();
-        draft.keys.retain(|key| !dead.contains(&key.at));
+        let dead = crashes.victims(End::Death);
+        if draft.keys.iter().any(|key| dead.iter().any(|id| quiet.cast.name(id) == key.at)) {
+            // Clients miss the key until an election, so the question is only whether a copy is left.
+            draft.outsider = None;
+            // Without the change, the key would be lost too.
+            if copies.iter().all(|id| dead.contains(id)) {
+                draft.keys.clear();
+            }
+        }
         trials.extend(Trial::of_crashes(&crashes, &draft, &[]));
     }
     trials.extend(faults.power(quiet, ""));
@@ -96,9 +117,19 @@ fn trials(quiet: &Draft<'_>, faults: Faults) -> Vec<Trial> {
     trials
 }
 
+/// Returns the lines of those steps whose nodes are in the cast.
+fn script(cast: &Cast<'_>, steps: &[Step], way: &Way) -> Vec<String> {
+    let is_cast = |step: &&Step| step.nodes().iter().all(|id| cast.nodes.iter().any(|n| n.id == *id));
+    steps
+        .iter()
+        .filter(is_cast)
+        .map(|step| step.line(&|id| cast.name(id), way.tool == Tool::Slotproof))
+        .collect()
+}
+
 /// Returns a key of some master, so that a loss of keys is noticed.
-fn a_key(cast: &Cast<'_>, not: &NodeId) -> Vec<Key> {
-    let owners = cast.nodes.iter().filter(|n| n.id != *not);
+fn a_key(cast: &Cast<'_>, is_wanted: impl Fn(&NodeId) -> bool) -> Vec<Key> {
+    let owners = cast.nodes.iter().filter(|n| is_wanted(&n.id));
     let found = owners.filter_map(|n| Some((cast.owned_by(&n.id)?, cast.name(&n.id)))).next();
     found.map(|(slot, at)| Key { name: "key", slot, at, exists: true }).into_iter().collect()
 }
@@ -115,19 +146,9 @@ impl Part for Joiner {
         ids.extend(self.master);
         ids.extend(snapshot.voters().map(|n| n.id).find(|id| !ids.contains(id)));
         let cast = Cast::new(snapshot, &ids, |_| 0);
-        let (new, host) = (cast.name(&self.id), cast.name(&self.host));
-        let mut script = vec![format!("{new}: MEET {host}")];
-        if let Some(master) = &self.master {
-            let master = cast.name(master);
-            let epoch = match way.tool {
-                Tool::Slotproof => format!(" && {new}.sees({master}).epoch == {master}.epoch"),
-                _ => String::new(),
-            };
-            script.push(format!("wait {new}.up && {master}.up && {new}.sees({master}).known && {master}.sees({new}).known{epoch}"
-            ));
-            script.push(format!("{new}: REPLICATE {master}"));
-        }
-        let keys = a_key(&cast, &self.id);
+        let new = cast.name(&self.id);
+        let script = script(&cast, &join(self.id, Some(self.host), self.master), way);
+        let keys = a_key(&cast, |id| *id != self.id);
         let draft = Draft {
             script,
             keys,
@@ -137,7 +158,7 @@ impl Part for Joiner {
             rules: way.rules,
             ..Draft::new(&cast, "A node joins.")
         };
-        trials(&draft, faults)
+        trials(&draft, faults, &[])
     }
 
     fn other_ways(&self, snapshot: &Cluster, way: &Way) -> Vec<(String, Way)> {
@@ -148,8 +169,8 @@ impl Part for Joiner {
         delays_left_out(snapshot)
     }
 
-    fn left_out(&self, _: &Cluster, _: u8, _: &Way) -> Vec<&'static str> {
-        vec![ELECTIONS]
+    fn left_out(&self, snapshot: &Cluster, _: u8, _: &Way) -> Vec<&'static str> {
+        left_out(snapshot)
     }
 }
 
@@ -158,6 +179,11 @@ impl Part for Joiner {
 fn repeated_meet(snapshot: &Cluster) -> Vec<&'static str> {
     let is_on = snapshot.nodes.iter().any(|n| n.server.all_rules().one_sided_peers_get_meet);
     is_on.then_some("one_sided_peers_get_meet").into_iter().collect()
+}
+
+fn left_out(snapshot: &Cluster) -> Vec<&'static str> {
+    let has_lone_master = snapshot.voters().any(|n| snapshot.replica_of(&n.id).is_none());
+    [ELECTIONS].into_iter().chain(has_lone_master.then_some(super::harmful::LONE_MASTER)).collect()
 }
 
 fn delays_left_out(snapshot: &Cluster) -> Vec<&'static str> {
@@ -176,21 +202,23 @@ impl Part for Leaver {
 
     fn trials(&self, snapshot: &Cluster, faults: Faults, way: &Way) -> Vec<Trial> {
         let mut ids = vec![self.id];
-        let follower = snapshot.replica_of(&self.id).map(|n| n.id);
-        ids.extend(follower);
-        ids.extend(snapshot.voters().map(|n| n.id).take(2));
+        let running = || snapshot.nodes.iter().filter(|n| !n.is_down);
+        let roles = running().map(|n| Role { id: n.id, master: n.master, has_slots: !n.slots.is_empty() });
+        let steps = leave(self.id, &Vec::from_iter(roles)).unwrap_or_default();
+        // One replica of a master that leaves stands for all of them.
+        ids.extend(
+            steps.first().filter(|it| matches!(it, Step::Replicate(..))).iter().flat_map(|it| it.nodes()),
+        );
+        let master = running().find(|n| n.id == self.id).and_then(|n| n.master);
+        let master = snapshot.voters().map(|n| n.id).find(|id| Some(*id) == master);
+        let sibling = running().find(|n| master.is_some() && n.master == master && n.id != self.id);
+        ids.extend(master.into_iter().chain(sibling.map(|n| n.id)));
+        let others = Vec::from_iter(snapshot.voters().map(|n| n.id).filter(|id| !ids.contains(id)));
+        ids.extend(others.iter().take(if ids.len() == 1 { 2 } else { 1 }));
         let cast = Cast::new(snapshot, &ids, |_| 0);
         let leaver = cast.name(&self.id);
-        let others = cast.others(&[self.id]);
-        let mut script = Vec::new();
-        if let (Some(replica), Some(master)) = (follower, snapshot.voters().next()) {
-            script.push(format!("{}: REPLICATE {}", cast.name(&replica), cast.name(&master.id)));
-        }
-        script.extend(others.iter().map(|node| format!("{node}?: FORGET {leaver}")));
-        if snapshot.node(&self.id).is_some_and(|n| !n.is_down) {
-            script.push(format!("{leaver}: RESET SOFT"));
-        }
-        let keys = a_key(&cast, &self.id);
+        let script = script(&cast, &steps, way);
+        let keys = a_key(&cast, |id| master.map_or(*id != self.id, |master| master == *id));
         let draft = Draft {
             script,
             keys,
@@ -202,7 +230,8 @@ impl Part for Leaver {
             rules: way.rules,
             ..Draft::new(&cast, "A node leaves.")
         };
-        trials(&draft, faults)
+        let own = master.and((!self.is_replaced).then_some(self.id));
+        trials(&draft, faults, &Vec::from_iter([master, sibling.map(|n| n.id), own].into_iter().flatten()))
     }
 
     fn other_ways(&self, _: &Cluster, _: &Way) -> Vec<(String, Way)> {
@@ -213,7 +242,7 @@ impl Part for Leaver {
         delays_left_out(snapshot)
     }
 
-    fn left_out(&self, _: &Cluster, _: u8, _: &Way) -> Vec<&'static str> {
-        vec![ELECTIONS]
+    fn left_out(&self, snapshot: &Cluster, _: u8, _: &Way) -> Vec<&'static str> {
+        left_out(snapshot)
     }
 }

@@ -53,9 +53,12 @@ mod words;
 use std::io;
 
 use slotproof_model::SlotSet;
+use slotproof_model::recipe::membership::{Consent, Step};
 
 use crate::admin::manager::choose::{existing, gathered, master, unknown};
-use crate::admin::manager::{self, Health, Survey};
+use crate::admin::manager::removal::{named, removable};
+use crate::admin::manager::{self, Health, Survey, copies};
+use crate::admin::readiness;
 use crate::admin::reshard::{Access, Move};
 
 pub use answer::{Answer, Remedy};
@@ -116,7 +119,7 @@ pub fn report_for(
     let way = Way { tool, ..Way::default() };
     let (mut survey, health) = at_rest(entry, access)?;
     let how = (limits, tool, strategy);
-    let (gone, part, condition): (_, Box<dyn Part>, _) = match change {
+    let (gone, part, steps): (_, Box<dyn Part>, _) = match change {
         Change::Reshard(wanted) => return plan_moves(survey, &health, |it| wanted.moves(it), how),
         Change::Rebalance(wanted) => return plan_moves(survey, &health, |it| wanted.moves(it), how),
         Change::AddNode(wanted) => {
@@ -124,23 +127,33 @@ pub fn report_for(
             return members::add(&mut survey, wanted, limits, way);
         }
         Change::DelNode(name) => {
-            let (id, condition) = manager::removable(&mut survey, name)?;
-            (id, Box::new(members::Leaver { id }), condition)
+            let (leaver, steps) = removal(&mut survey, name)?;
+            (leaver.id, Box::new(leaver), steps)
         }
         Change::Failover(way) => {
+            if let (manager::Way::Agreed, [replica, ..]) = (way, &survey.members[..]) {
+                copies::none_ahead(&survey, &survey.sight(&[replica.id]), |_| true)?;
+            }
             let successor = failover::Successor::find(&mut survey, *way)?;
-            (successor.master, Box::new(successor), None)
+            let step = way.step(successor.replica);
+            copies::spare_last_copy(&survey, step, Consent::Spare)?;
+            (successor.master, Box::new(successor), vec![step])
         }
     };
     let (mut snapshot, facts) = Cluster::read(&mut survey)?;
     let mut notes = doubts::notes(&snapshot, &facts);
-    notes.conditions.extend(condition);
+    notes.warnings.extend(readiness::after_steps(&mut survey, &steps)?.into_warnings()?);
     doubts::name_silent_masters(&snapshot, &survey, gone, &mut notes);
     // The worlds of a removal have no elections.
     if matches!(change, Change::Failover(_)) {
         doubts::assume_silent_replicas_run(&mut snapshot, &mut notes);
     }
     study::answer(&snapshot, entry, &[part], (limits, way), notes)
+}
+
+fn removal(survey: &mut Survey, name: &str) -> io::Result<(members::Leaver, Vec<Step>)> {
+    let (id, _) = named(survey, name)?;
+    Ok((members::Leaver { id, is_replaced: false }, removable(survey, id, Consent::Spare)?))
 }
 
 /// Like [`report_for`], for `reshard --ranges`: these slots move to the master `to`.
@@ -184,11 +197,7 @@ impl SavedCluster {
             Change::AddNode(_) => {
                 Err(io::Error::other("saved views do not show the new node: plan this on the live cluster"))
             }
-            Change::DelNode(name) => self.plan_saved_part(
-                |it| Ok(members::Leaver { id: manager::removable(it, name)?.0 }),
-                limits,
-                tool,
-            ),
+            Change::DelNode(name) => self.plan_saved_part(|it| Ok(removal(it, name)?.0), limits, tool),
             Change::Failover(way) => {
                 self.plan_saved_part(|it| failover::Successor::find(it, *way), limits, tool)
             }

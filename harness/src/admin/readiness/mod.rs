@@ -12,6 +12,7 @@ mod keys;
 mod large;
 mod moves;
 mod nodes;
+mod prospect;
 mod reach;
 mod replicas;
 mod room;
@@ -24,9 +25,8 @@ pub(crate) use answer::{Lack, Readiness, Reason, Weight, refuse_because};
 pub(crate) use context::{bytes, key_name};
 pub(crate) use keys::{BRIEF, THOROUGH};
 pub(crate) use moves::{of_moves, of_next_move, of_pairs};
+pub(crate) use prospect::after_steps;
 pub(crate) use replicas::broken_replica;
 pub(crate) use room::{Filling, Receiver};
 pub(crate) use shard::of_shard;
 pub(crate) use successor::{of_replacement, of_successor};
-
-pub(crate) use crate::admin::observe::login_obstacle;

@@ -280,7 +280,7 @@ impl Peer {
     }
 
     /// Reads the next message of a subscription.
-    pub(super) fn next_message(&mut self) -> io::Result<Value> {
+    pub(crate) fn next_message(&mut self) -> io::Result<Value> {
         self.connection()?.read().map_err(|e| self.fail("SUBSCRIBE", e))
     }
 

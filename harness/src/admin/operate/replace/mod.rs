@@ -11,12 +11,17 @@ use std::io;
 use std::time::Duration;
 
 use slotproof_model::NodeId;
+use slotproof_model::recipe::membership::{Consent, Step, join};
+use slotproof_model::recipe::outcome::Goal;
+use slotproof_model::recipe::sighting::last_copy;
 
 use super::gate::Gate;
-use super::{add_node, del_node, failover};
+use super::{Run, add_node, change, del_node, destroy, failover};
 use crate::admin::manager::replacement::{Replacement, Stage};
 use crate::admin::manager::shell::quote;
-use crate::admin::manager::{self, Console, JOINING, MoveOptions, Survey, Way, counted, failed, within};
+use crate::admin::manager::{
+    self, AGREEMENT, Console, JOINING, MoveOptions, Survey, Way, copies, counted, failed, within,
+};
 use crate::admin::planner;
 use crate::admin::reshard::{Access, Peer};
 use compare::{Compared, Pair};
@@ -62,45 +67,56 @@ pub fn replace(
     options: &ReplaceOptions,
 ) -> io::Result<()> {
     console.say(format_args!(">>> Replacing {old} by {new}"));
+    change(console, |console, run| take_steps(console, run, [old, new], access, options))
+}
+
+fn take_steps(
+    console: &mut dyn Console,
+    run: &mut Run,
+    [old, new]: [&str; 2],
+    access: &Access,
+    options: &ReplaceOptions,
+) -> io::Result<String> {
+    if let Some(first) = Replacement::find(old, new, access)? {
+        run.narrow_to(console, &first.survey, &[first.old, first.new])?;
+    }
     let Some(mut found) = Replacement::find(old, new, access)? else {
-        console.say(format_args!(
-            "[OK] Nothing was left to do: {old} has left, and {new} is part of a cluster."
-        ));
-        return Ok(());
+        return Ok(format!("Nothing was left to do: {old} has left, and {new} is part of a cluster."));
     };
     planner::allow_replacement(console, &mut found, &options.plan)?;
+    run.require(Goal::Joined(found.new));
     for _ in 0..MAX_STEPS {
         // The plan has taken time, and each step changes the cluster.
         let Some(mut now) = Replacement::find(old, new, access)? else {
-            console.say(format_args!("[OK] {new} has replaced {old}."));
-            console.say(format_args!("Next: slotproof audit {}", quote(new)));
-            return Ok(());
+            return Ok(format!("{new} has replaced {old}.\nNext: slotproof audit {}", quote(new)));
         };
+        copies::none_ahead(&now.survey, &now.survey.sight(&[now.old]), |_| true)?;
         if now.needs_failover() && !found.needs_failover() {
             return Err(failed(format!("{old} has become a master meanwhile. Run this command again")));
         }
-        step(console, &mut now, options)?;
+        step(console, run, &mut now, options)?;
     }
     Err(failed("the roles of the nodes keep changing. Run this command again when the cluster is stable"))
 }
 
-fn step(console: &mut dyn Console, it: &mut Replacement, options: &ReplaceOptions) -> io::Result<()> {
+fn step(
+    console: &mut dyn Console,
+    run: &mut Run,
+    it: &mut Replacement,
+    options: &ReplaceOptions,
+) -> io::Result<()> {
     let (old, new) = (it.survey.called(&it.old), it.survey.called(&it.new));
     let access = it.survey.access.clone();
     match (it.stage, it.source) {
-        (Stage::Join, source) => {
-            it.survey.members.retain(|member| member.id != it.new);
-            add_node::admit(console, &mut it.survey, &new, source.is_some())
-        }
-        (Stage::Replicate, Some(master)) => {
-            console.detail(format_args!(">>> {new} becomes a replica of {}", it.survey.called(&master)));
-            add_node::replicate(&mut connect(&mut it.survey, &it.new)?, &mut it.survey, master)
+        (Stage::Join | Stage::Replicate, source) => {
+            let steps = join(it.new, (it.stage == Stage::Join).then_some(it.old), source);
+            add_node::send(console, &mut it.survey, &steps, source.is_some())
         }
         (Stage::Promote, Some(master)) => {
             copy(console, it, master, options)?;
             check_again(console, it, master, options)?;
             console.detail(format_args!(">>> {new} replaces its master {old}"));
-            failover(console, &new, Way::Agreed, &access)?;
+            failover::promote(console, run, Survey::take(&new, &access)?, Way::Agreed, Consent::Spare)?;
             let follows =
                 |survey: &Survey| survey.member(&it.old).is_some_and(|old| old.master == Some(it.new));
             agree(&it.survey, follows).map_err(|e| {
@@ -115,13 +131,13 @@ fn step(console: &mut dyn Console, it: &mut Replacement, options: &ReplaceOption
             // The other nodes must know the new replica before the shard loses the old one.
             agree(&it.survey, |survey| survey.member(&it.old).is_some_and(|old| old.master == Some(master)))?;
             check_again(console, it, master, options)?;
-            del_node(console, &it.survey.entry, it.old.as_str(), &access)
+            del_node::remove(console, run, &mut it.survey.again()?, it.old, Consent::Spare)
         }
         _ => {
             // Another program, or an election, may have promoted the new node.
             follow::wait_for_file(console, &mut connect(&mut it.survey, &it.new)?, options.stall_time)?;
             gather_replicas(console, it, options)?;
-            del_node(console, &it.survey.entry, it.old.as_str(), &access)
+            del_node::remove(console, run, &mut it.survey.again()?, it.old, Consent::Spare)
         }
     }
 }
@@ -201,9 +217,13 @@ fn gather_replicas(
         let (mut leader, mut follower) = (connect(&mut it.survey, &new)?, connect(&mut it.survey, &replica)?);
         console.detail(format_args!(">>> Waiting until {} follows {}", follower.address(), leader.address()));
         if master == old {
-            follower.command(&["CLUSTER", "REPLICATE", new.as_str()])?;
+            destroy::send(&mut it.survey, Step::Replicate(replica, new), Consent::Spare)?;
         }
         follow::synchronise(console, &mut leader, &mut follower, options.stall_time)?;
+    }
+    // Until the old master has synchronised, nothing shows that the new one has all its writes.
+    if it.survey.member(&old).is_some_and(|member| member.master == Some(new)) {
+        within(AGREEMENT, || Ok(last_copy(old, &it.survey.sight(&[old])).is_none()))?;
     }
     agree(&it.survey, |_| true)
 }

@@ -171,6 +171,7 @@ pub(crate) fn examine(
     for (trouble, slots) in &troubles {
         if trouble.owners.is_empty() && trouble.holders.is_empty() {
             masterless::not_at_replicas(&mut survey, slots)?;
+            manager::forgotten::none_runs(&mut survey)?;
         }
     }
     let broken = manager::set_of(troubles.iter().flat_map(|(_, slots)| slots.iter().map(u16::from)));
@@ -336,6 +337,9 @@ impl fmt::Display for Repair {
                 t.states
             )?;
             t.commands.iter().try_for_each(|line| write!(f, "\n    {line}"))?;
+            if t.steps.iter().any(|step| matches!(step, Step::Send { command: Command::Add, .. })) {
+                write!(f, "\n    {}", manager::forgotten::UNSEEN)?;
+            }
             if t.may_revive {
                 write!(f, "\n    {}", manager::misplaced::FOUND_AGAIN)?;
             }

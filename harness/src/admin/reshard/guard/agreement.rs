@@ -16,7 +16,7 @@ use crate::admin::reshard::waits::pause;
 use crate::admin::reshard::{Move, Observer, Operator, Peer};
 use crate::admin::resp::Value;
 
-const CHANNEL: &str = "slotproof:barrier";
+pub(crate) const CHANNEL: &str = "slotproof:barrier";
 /// How long the nodes may disagree, in addition to two node timeouts.
 const MARGIN: Duration = Duration::from_secs(15);
 const LONGEST_PAUSE: Duration = Duration::from_millis(200);

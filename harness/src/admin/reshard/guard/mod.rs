@@ -1,7 +1,7 @@
 //! Executes the steps that only a [guarded move](slotproof_model::recipe::Method::Guarded) has. It is the
 //! move key by key between two masters of Redis or Valkey.
 
-mod agreement;
+pub(super) mod agreement;
 mod batch;
 mod former;
 mod journal;

@@ -1,0 +1,94 @@
+//! Refuses a change that may cost the last copy of a key, and says how to save that copy. A command
+//! and its plan both call this, and the model decides.
+
+use std::io;
+use std::time::Duration;
+
+use slotproof_model::NodeId;
+use slotproof_model::recipe::LastCopy;
+use slotproof_model::recipe::membership::{Consent, Danger, Step};
+use slotproof_model::recipe::sighting::{Sightings, awaits_first_copy, is_ahead_of_master, leader};
+
+use super::{Survey, failed, quote, within};
+
+/// How long a replica that is new in its shard may take to show that it has no last copy.
+const FIRST_COPY_LIMIT: Duration = Duration::from_secs(60);
+
+/// Reads the shards of a step again, and fails if the step may destroy a last copy.
+pub(crate) fn spare_last_copy(survey: &Survey, step: Step, consent: Consent) -> io::Result<()> {
+    if !step.may_destroy() {
+        return Ok(());
+    }
+    let [at, other] = step.nodes();
+    let mut nodes = Sightings::new();
+    within(FIRST_COPY_LIMIT, || {
+        nodes = survey.sight(&[at, other]);
+        Ok(!matches!(step.danger(&nodes, consent), Some(Danger::Empties(_)))
+            || !awaits_first_copy(at, &nodes))
+    })?;
+    let Some(danger) = step.danger(&nodes, consent) else { return Ok(()) };
+    let node = quote(&survey.called(&at));
+    let (why, advice) = match danger {
+        Danger::Changed => {
+            return Err(failed(format!("{node} has stopped answering, or has become a master meanwhile")));
+        }
+        Danger::Overwrites(holder) => {
+            return Err(failed(format!(
+                "[ERR] This would empty {}, which may have the only copy of its keys: the new master {} has never \
+                 got them.\nWait until it has synchronised, or promote another replica. To give the keys up, use \
+                 slotproof cluster failover with --discard-last-copy",
+                survey.called(&holder),
+                survey.called(&other)
+            )));
+        }
+        Danger::Empties(_) if survey.is_saved() => {
+            ("no master of its shard answers", "Plan this on the live cluster".into())
+        }
+        Danger::Empties(_) if nodes.values().any(|it| it.run_id.is_none() && it.holding.keys.is_none()) => (
+            "a node of its shard refuses INFO, which shows the link and the keys",
+            "Run this command again as a user with +info".into(),
+        ),
+        Danger::Empties(LastCopy::NoMaster) => {
+            ("no master of its shard answers", format!("Start the master with its data. {}", rescue(&node)))
+        }
+        Danger::Empties(_) => {
+            ("it has no link to its master, which may have lost them in a restart", rescue(&node))
+        }
+    };
+    Err(failed(format!(
+        "[ERR] This would empty the replica {node}, which may have the only copy of its keys: {why}.\n{advice}\n\
+         To give its keys up, use del-node with --discard-last-copy"
+    )))
+}
+
+/// Fails if one of these nodes is a replica with keys that its master seems to have lost.
+pub(crate) fn none_ahead(
+    survey: &Survey,
+    nodes: &Sightings,
+    among: impl Fn(&NodeId) -> bool,
+) -> io::Result<()> {
+    let Some(id) = nodes.keys().find(|id| among(id) && is_ahead_of_master(**id, nodes)) else {
+        return Ok(());
+    };
+    let [(replica, own), (master, its)] = [*id, leader(*id, nodes)].map(|id| {
+        (
+            quote(&survey.called(&id)),
+            nodes[&id].holding.keys.map_or("an unknown number".into(), |n| n.to_string()),
+        )
+    });
+    Err(failed(format!(
+        "the replica {replica} may have the only copy of its {own} keys: its master {master} has {its} and another \
+         history, as after a restart. The replica deletes them when it synchronises, usually within seconds.\n{}\n\
+         If the master has the right data, wait until the replica has synchronised",
+        rescue(&replica)
+    )))
+}
+
+/// Says how to keep the keys of a replica. Its own address serves `fix`, because the other nodes
+/// may have forgotten it.
+pub(crate) fn rescue(replica: &str) -> String {
+    format!(
+        "To keep the replica's keys in place of the master's: slotproof cluster failover {replica} --takeover, then \
+         slotproof cluster fix {replica}"
+    )
+}

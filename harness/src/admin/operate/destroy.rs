@@ -1,0 +1,46 @@
+//! The one place that sends CLUSTER RESET, REPLICATE and FAILOVER. After each of them a node deletes
+//! its keys or replaces them, so each follows a fresh reading of the shard.
+
+use std::io;
+use std::time::Duration;
+
+use slotproof_model::recipe::membership::{Consent, Step};
+
+use crate::admin::manager::copies::spare_last_copy;
+use crate::admin::manager::{Survey, within};
+use crate::admin::observe::Reading;
+
+/// How long a node may refuse a step because a hand-over is being decided.
+const DECISION_LIMIT: Duration = Duration::from_secs(10);
+
+/// The options of `del-node` and `failover`. Begin with the default, and set fields.
+#[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
+pub struct MemberOptions {
+    /// Whether a node is emptied although it may have the only copy of its keys.
+    pub discard_last_copy: bool,
+}
+
+impl MemberOptions {
+    pub(super) fn consent(self) -> Consent {
+        if self.discard_last_copy { Consent::Last } else { Consent::Spare }
+    }
+}
+
+/// Sends a step, unless it may destroy a copy that the operator has not given up.
+pub(super) fn send(survey: &mut Survey, step: Step, consent: Consent) -> io::Result<()> {
+    let [at, other] = step.nodes();
+    let command = format!("CLUSTER {}", step.command(other.as_str()).unwrap_or_default());
+    let words = Vec::from_iter(command.split(' '));
+    let mut sent = Ok(());
+    within(DECISION_LIMIT, || {
+        spare_last_copy(survey, step, consent)?;
+        let peer = survey.peer(&at)?;
+        sent = peer.command(&words);
+        // A Slotproof node refuses RESET while it votes on a hand-over. The others have forgotten it
+        // by now, so it is better to wait than to fail.
+        let is_refused = sent.is_err() && peer.is_connected() && matches!(step, Step::Reset(_));
+        Ok(!is_refused || Reading::take(peer)?.has_open_handover().is_none())
+    })?;
+    sent
+}

@@ -1,0 +1,147 @@
+//! The one way in which a command that changes a cluster ends. It asks each node again, and prints
+//! `[OK]` only if the model [grants success](judge).
+
+use std::io;
+use std::time::{Duration, Instant};
+
+use slotproof_model::NodeId;
+use slotproof_model::recipe::outcome::{Break, Cause, Goal, Outcome, judge};
+use slotproof_model::recipe::sighting::Sightings;
+
+use super::run::Run;
+use crate::admin::manager::jobs::shown;
+use crate::admin::manager::{
+    AGREEMENT, Console, copies, counted, doubt, enter, failed, is_doubt, quote, sightings, within,
+};
+use crate::admin::observe::Reading;
+
+/// How long the nodes may take to show the state that a command has made.
+const GOAL_LIMIT: Duration = Duration::from_secs(20);
+/// How long a replica may take to load its data. Redis 7.0 does not show its role meanwhile.
+const LOAD_LIMIT: Duration = Duration::from_secs(3600);
+/// The greatest number of masters that an error describes.
+const MAX_BREAKS: usize = 10;
+
+/// Runs a command. `work` [begins](Run::begin) the run, makes the change, and returns the sentence
+/// that reports its success.
+///
+/// # Errors
+/// When `work` fails or a goal is missed. Also with a [`doubt`] if writes may be missing.
+pub(crate) fn change(
+    console: &mut dyn Console,
+    work: impl FnOnce(&mut dyn Console, &mut Run) -> io::Result<String>,
+) -> io::Result<()> {
+    let mut run = Run::default();
+    let ended = work(console, &mut run);
+    let (outcome, after) = run.await_outcome(console, ended.is_ok())?;
+    let breaks = outcome.breaks.iter().take(MAX_BREAKS);
+    let mut losses = String::from_iter(breaks.map(|it| run.explain(it, &after)));
+    if outcome.breaks.len() > MAX_BREAKS {
+        losses +=
+            &format!("\nThe same holds for {}.", counted(outcome.breaks.len() - MAX_BREAKS, "other master"));
+    }
+    match (ended, outcome.missed.first()) {
+        (Ok(success), _) if outcome.is_done() => {
+            if let Some(master) = outcome.unwatched.first() {
+                let master = run.called(master);
+                console
+                    .say(format_args!("[WARNING] A restart of {master} would not be noticed: grant +info."));
+            }
+            console.say(format_args!("[OK] {success}"));
+            Ok(())
+        }
+        (Ok(_), None) => Err(doubt(format!("the change is complete, but data may be missing.{losses}"))),
+        (Ok(_), Some(goal)) => Err(failed(format!(
+            "all steps were sent, but {}. See slotproof audit.{losses}",
+            run.missed(goal)
+        ))),
+        (Err(e), _) if losses.is_empty() => Err(e),
+        (Err(e), None) if is_doubt(&e) => Err(doubt(format!("{e}{losses}"))),
+        (Err(e), _) => Err(io::Error::new(e.kind(), format!("{e}{losses}"))),
+    }
+}
+
+impl Run {
+    /// Asks all nodes. If the steps were sent, it repeats that while news may still be spreading.
+    fn await_outcome(&self, console: &mut dyn Console, was_sent: bool) -> io::Result<(Outcome, Sightings)> {
+        let started = Instant::now();
+        let mut last = Default::default();
+        within(LOAD_LIMIT, || {
+            let age = started.elapsed();
+            let after = sightings::take(&self.addresses, &self.access);
+            let outcome = judge(&self.intent, &self.before, &after);
+            let is_final = match outcome.breaks.is_empty() {
+                _ if outcome.is_done() || !was_sent || console.stopped() => true,
+                true => age >= GOAL_LIMIT && !self.awaits_loading(&after),
+                // A replica still has the keys of a restarted master, but only for seconds.
+                false
+                    if outcome
+                        .breaks
+                        .iter()
+                        .any(|it| matches!(it.cause, Cause::Restarted | Cause::LeftBehind)) =>
+                {
+                    true
+                }
+                false => age >= AGREEMENT && !self.awaits_loading(&after),
+            };
+            last = (outcome, after);
+            Ok(is_final)
+        })?;
+        Ok(last)
+    }
+
+    fn awaits_loading(&self, after: &Sightings) -> bool {
+        let read = |id| Reading::take(&mut enter(&self.called(id), &self.access)?);
+        let mut silent = self.intent.nodes.iter().filter(|id| !after.contains_key(id));
+        silent.any(|id| read(id).is_ok_and(|reading| reading.is_loading() == Some(true)))
+    }
+
+    fn called(&self, id: &NodeId) -> String {
+        self.addresses.get(id).cloned().unwrap_or_else(|| id.to_string())
+    }
+
+    fn missed(&self, goal: &Goal) -> String {
+        match goal {
+            Goal::Owns(id, slots) => {
+                format!("{} is not the only owner of the {}", self.called(id), shown(slots))
+            }
+            Goal::Leads(id) => {
+                format!("{} is not the master of its slots for all other masters", self.called(id))
+            }
+            Goal::Follows(id, master) => {
+                format!("{} does not follow {}", self.called(id), self.called(master))
+            }
+            Goal::Joined(id) => format!("{} and the masters do not all know each other", self.called(id)),
+            Goal::Left(id) => format!("a node still knows {}", self.called(id)),
+            Goal::InOrder => "a slot is open, or does not have exactly one owner that answers".into(),
+        }
+    }
+
+    /// Says which slots may lack what, and where a copy still is.
+    fn explain(&self, broken: &Break, after: &Sightings) -> String {
+        let (event, lack) = match broken.cause {
+            Cause::Silent => ("has stopped answering", "the writes that no replica had received"),
+            Cause::Restarted => ("has restarted", "all that its files did not have, including moved keys"),
+            Cause::Replaced => ("was replaced by a replica", "the writes that this replica had not received"),
+            Cause::LeftBehind => ("is not known to have the keys of its replica", "these keys"),
+        };
+        let master = self.called(&broken.master);
+        let slots = if broken.slots.is_empty() { "cluster".into() } else { shown(&broken.slots) };
+        let mut text = format!("\nThe master {master} {event}. The {slots} may lack {lack}.");
+        for id in &broken.copies {
+            let holding = &after[id].holding;
+            let node = self.called(id);
+            text += &format!("\n    {node} has a copy with {}.", counted(holding.keys.unwrap_or(0), "key"));
+            if holding.master == Some(broken.master)
+                && matches!(broken.cause, Cause::Restarted | Cause::LeftBehind)
+            {
+                text += &format!(" It deletes them when it synchronises. {}", copies::rescue(&quote(&node)));
+            }
+        }
+        if broken.copies.is_empty() {
+            text += "\n    No running node is known to have another copy. Copy the data files of the nodes that have \
+                     had these slots before they save again, or use a backup.";
+        }
+        text
+    }
+}

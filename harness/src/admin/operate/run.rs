@@ -1,0 +1,95 @@
+//! The one way in which a command that changes a cluster begins: it claims the shards, and notes the
+//! history of each node.
+
+use std::io;
+
+use slotproof_model::NodeId;
+use slotproof_model::recipe::outcome::{Goal, Intent};
+use slotproof_model::recipe::sighting::Sightings;
+
+use super::claim::Claim;
+use crate::admin::manager::sightings::{self, Addresses};
+use crate::admin::manager::{Console, Survey, copies, failed};
+use crate::admin::reshard::Access;
+
+/// One run of a command. [`change`](super::change) makes it, and judges it in the end.
+#[derive(Default)]
+pub(crate) struct Run {
+    pub(super) access: Access,
+    claim: Claim,
+    pub(super) addresses: Addresses,
+    /// What each node said when this run first asked it.
+    pub(super) before: Sightings,
+    pub(super) intent: Intent,
+}
+
+impl Run {
+    /// Claims these nodes, and notes the history of all members. A later call adds what is new.
+    /// Another run may have changed the cluster until then, so the caller surveys it again.
+    ///
+    /// # Errors
+    /// When another run changes one of the nodes, or a master stops answering.
+    pub(crate) fn begin(
+        &mut self,
+        console: &mut dyn Console,
+        survey: &Survey,
+        claimed: &Addresses,
+    ) -> io::Result<()> {
+        self.access = survey.access.clone();
+        let mut new = survey.addresses();
+        new.extend(claimed.clone());
+        self.addresses.extend(new.clone());
+        new.retain(|id, _| !self.before.contains_key(id));
+        let seen = sightings::take(&new, &self.access);
+        if let Some(lost) = survey.masters().find(|m| new.contains_key(&m.id) && !seen.contains_key(&m.id)) {
+            return Err(failed(format!(
+                "{} has just stopped answering. Run this command again",
+                lost.address()
+            )));
+        }
+        let mut claimed = claimed.clone();
+        claimed.retain(|id, _| seen.contains_key(id) || !new.contains_key(id));
+        let has_waited = self.claim.extend(console, &claimed, &self.access)?;
+        self.before.extend(seen);
+        if has_waited {
+            // The other run answers for what it has changed.
+            self.before.extend(sightings::take(&new, &self.access));
+        }
+        self.intent.nodes.extend(claimed.into_keys());
+        Ok(())
+    }
+
+    /// Like [`Self::begin`], for each node of the cluster.
+    pub(crate) fn begin_with_all(&mut self, console: &mut dyn Console, survey: &Survey) -> io::Result<()> {
+        self.begin(console, survey, &survey.addresses())
+    }
+
+    /// Keeps only the claim on the shards of these nodes, and fails if a replica there has keys that
+    /// its master has lost: the command would wait until they are overwritten.
+    pub(crate) fn narrow_to(
+        &mut self,
+        console: &mut dyn Console,
+        survey: &Survey,
+        nodes: &[NodeId],
+    ) -> io::Result<()> {
+        let shards = survey.shards_of(nodes);
+        self.begin(console, survey, &shards)?;
+        self.claim.retain(&shards);
+        self.intent.nodes = shards.keys().copied().collect();
+        copies::none_ahead(survey, &self.before, |id| shards.contains_key(id))?;
+        self.warn_of_last_copies(console, survey);
+        Ok(())
+    }
+
+    /// Names a replica that is about to lose the last copy of its keys, whatever this run does.
+    pub(super) fn warn_of_last_copies(&self, console: &mut dyn Console, survey: &Survey) {
+        if let Err(danger) = copies::none_ahead(survey, &self.before, |_| true) {
+            console.say(format_args!("[WARNING] Act now: {danger}."));
+        }
+    }
+
+    /// Adds a goal without which the command fails.
+    pub(crate) fn require(&mut self, goal: Goal) {
+        self.intent.goals.push(goal);
+    }
+}

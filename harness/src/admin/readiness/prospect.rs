@@ -1,0 +1,142 @@
+//! Audits the state that a change of members is about to make. A state that costs keys or shuts
+//! clients out is an obstacle, and each other new risk is a warning.
+
+use std::io;
+
+use slotproof_model::NodeId;
+use slotproof_model::recipe::membership::{Manner, Step};
+
+use super::answer::{Lack, Readiness, Weight, refuse_because};
+use super::context::Check;
+use super::nodes::{Node, Nodes};
+use crate::admin::manager::{Console, Survey, enter};
+use crate::admin::observe::login_obstacle;
+
+/// Checks the state after these steps. A node that joins must be a member of the survey.
+///
+/// # Errors
+/// When a node stops answering.
+pub(crate) fn after_steps(survey: &mut Survey, steps: &[Step]) -> io::Result<Readiness> {
+    let steps = Vec::from_iter(steps.iter().filter(|step| step.may_destroy()));
+    let shards = survey.shards_of(&Vec::from_iter(steps.iter().flat_map(|step| step.nodes())));
+    let nodes = Nodes::read(survey, &shards.into_keys().collect());
+    let mut check = Check::new(survey, &nodes);
+    for step in steps {
+        let [Some(node), Some(other)] = step.nodes().map(|id| nodes.get(&id)) else { continue };
+        match (step, node.master.and_then(|id| nodes.get(&id))) {
+            (Step::Replicate(..), _) => check.gains_replica(other, node)?,
+            (Step::Reset(_), Some(master)) => check.loses_replica(master, node)?,
+            (Step::Failover(_, Manner::Agreed), Some(master)) => check.swaps_roles(master, node)?,
+            // A forced failover is for an emergency, in which any master is better than none.
+            (Step::Failover(..), Some(master)) => check.only_warn(|it| it.swaps_roles(master, node))?,
+            _ => {}
+        }
+    }
+    // These commands need no permission for the checks, so a missing answer stops none of them.
+    for reason in check.answer.reasons.iter_mut().filter(|it| it.lacks_answer()) {
+        reason.text = format!("It is not known {}", reason.text);
+        reason.weight = Weight::Warning;
+    }
+    Ok(check.answer)
+}
+
+impl Readiness {
+    /// Fails if there is an obstacle. Otherwise it returns the warnings.
+    pub(crate) fn into_warnings(self) -> io::Result<Vec<String>> {
+        let (obstacles, others): (Vec<_>, Vec<_>) =
+            self.reasons.into_iter().partition(|it| it.stops_change());
+        let [obstacles, mut others] =
+            [obstacles, others].map(|all| Vec::from_iter(all.into_iter().map(|it| it.text)));
+        refuse_because("this change is refused, because of the state that it would make:", &obstacles)?;
+        others.sort();
+        others.dedup();
+        Ok(others)
+    }
+
+    /// Like [`Self::into_warnings`], and prints them.
+    pub(crate) fn enforce(self, console: &mut dyn Console) -> io::Result<()> {
+        self.into_warnings()?.iter().for_each(|text| console.say(format_args!("[WARNING] {text}.")));
+        Ok(())
+    }
+}
+
+impl Check<'_> {
+    fn gains_replica(&mut self, master: &Node, replica: &Node) -> io::Result<()> {
+        if let Some(why) = self.login_obstacle(replica, master)? {
+            // A node that only needs another master must not keep its old one from leaving.
+            let weight = if replica.is_master() { Weight::Obstacle } else { Weight::Warning };
+            self.answer.add(
+                weight,
+                Lack::Route,
+                replica.id,
+                format!("{why}, so the replica would get no data"),
+            );
+        }
+        self.only_warn(|it| it.serves_clients(master, replica, Weight::Warning))
+    }
+
+    fn loses_replica(&mut self, master: &Node, leaver: &Node) -> io::Result<()> {
+        if self.survey.member(&master.id).is_none_or(|it| it.slots.is_empty()) {
+            return Ok(());
+        }
+        let others = Vec::from_iter(self.nodes.replicas_of(master.id).filter(|it| it.id != leaver.id));
+        let host = |id: &NodeId| self.survey.member(id).map(|it| it.host());
+        let is_beside_master = |node: &Node| host(&node.id) == host(&master.id);
+        let risk = match others[..] {
+            [] => Some("no replica, so its failure loses or hides its keys"),
+            _ if !is_beside_master(leaver) && others.iter().all(|it| is_beside_master(it)) => {
+                Some("replicas only on its own host")
+            }
+            _ => None,
+        };
+        if let Some(risk) = risk {
+            self.answer.warn(
+                Lack::Data,
+                master.id,
+                format!("After this change {} has {risk}", master.address),
+            );
+        }
+        match master.reading.number("min_slaves_good_slaves") {
+            Some(good @ 1..) if leaver.reading.is_linked_to(&master.reading) => {
+                self.has_enough_replicas(master, Some(good as usize - 1))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn swaps_roles(&mut self, master: &Node, replica: &Node) -> io::Result<()> {
+        self.saves(replica)?;
+        self.serves_clients(master, replica, Weight::Obstacle)?;
+        // The replica of a cache that is always full is full too, which is no new risk.
+        let [own, its] = [replica, master].map(|node| node.reading.memory().map(|it| it.limit));
+        if own < its {
+            self.has_room(replica, Some(0), true);
+        }
+        let mut followers = 0;
+        for node in self.nodes.shard(master.id).filter(|it| it.id != replica.id) {
+            match self.login_obstacle(node, replica)? {
+                Some(why) => self.answer.warn(Lack::Route, node.id, format!("{why}, so it will get no data")),
+                None => followers += 1,
+            }
+        }
+        if master.reading.has_aof() == Some(true) && replica.reading.has_aof() == Some(false) {
+            let text = format!("{} has appendonly yes, and {} has not", master.address, replica.address);
+            self.answer.warn(Lack::Data, replica.id, text);
+        }
+        self.has_enough_replicas(replica, Some(followers))
+    }
+
+    fn login_obstacle(&mut self, replica: &Node, master: &Node) -> io::Result<Option<String>> {
+        let mut master = enter(&master.address, &self.survey.access)?;
+        login_obstacle(self.survey.peer(&replica.id)?, &mut master)
+    }
+
+    /// Turns the obstacles that a check finds into warnings.
+    fn only_warn(&mut self, check: impl FnOnce(&mut Self) -> io::Result<()>) -> io::Result<()> {
+        let known = self.answer.reasons.len();
+        check(self)?;
+        let new = self.answer.reasons[known..].iter_mut();
+        new.filter(|it| it.weight == Weight::Obstacle).for_each(|it| it.weight = Weight::Warning);
+        Ok(())
+    }
+}

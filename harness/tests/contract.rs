@@ -1,0 +1,189 @@
+//! What each command that changes a cluster promises: one run at a time, no last copy destroyed, and
+//! success only with an unbroken history.
+
+use std::{fmt, io};
+
+use slotproof::admin::manager::{Console, PlanFirst, Progress, Way, is_doubt};
+use slotproof::admin::operate::{MigrationOptions, del_node, failover, move_slots};
+use slotproof::admin::reshard::Access;
+use slotproof::admin::resp::Value;
+use slotproof::lab::cluster::{Cluster, Node, Program, wait_for};
+use slotproof::lab::tools::run;
+
+use crate::support::{LIMIT, done, key_of, operate, redis_8, refused, says, slotproof, tool, valkey};
+
+/// A console that does something when a line first has this text.
+struct At<F>(&'static str, Option<F>);
+
+impl<F: FnOnce() -> io::Result<()>> Console for At<F> {
+    fn say(&mut self, text: fmt::Arguments<'_>) {
+        if let Some(act) = self.1.take_if(|_| text.to_string().contains(self.0)) {
+            act().expect("the event happens");
+        }
+    }
+
+    fn ask(&mut self, question: &str) -> io::Result<String> {
+        self.say(format_args!("{question}"));
+        Ok("yes".into())
+    }
+
+    fn progress(&mut self, _: &Progress<'_>) {}
+
+    fn stopped(&mut self) -> bool {
+        false
+    }
+}
+
+fn has_key(node: &Node) -> io::Result<bool> {
+    Ok(node.ask("DBSIZE")? == Value::Int(1))
+}
+
+/// Returns three masters and a replica of the first one, which has one key, and their addresses.
+fn with_replica(program: &Program) -> io::Result<(Cluster, [String; 4])> {
+    let options = ["--repl-diskless-sync-delay", "0", "--cluster-replica-no-failover", "yes"];
+    let cluster = Cluster::start(4, program, &options, false)?;
+    cluster.form_up_to(&[1, 8000, 16384])?;
+    cluster.nodes[0].ask(&format!("SET {} kept", key_of(0, 0)))?;
+    cluster.nodes[3].ask(&format!("CLUSTER REPLICATE {}", cluster.nodes[0].id()?))?;
+    cluster.wait("all know the replica, and it has the key", |c| {
+        Ok(has_key(&c.nodes[3])? && c.all(|n| Ok(n.view()?.iter().any(|it| it.flags.contains("slave"))))?)
+    })?;
+    let addresses = [0, 1, 2, 3].map(|n| cluster.nodes[n].address());
+    Ok((cluster, addresses))
+}
+
+fn move_slot(console: &mut dyn Console, slot: u16, to: &str) -> io::Result<()> {
+    let mut options = MigrationOptions::default();
+    options.moves.plan_first = PlanFirst::Nothing;
+    move_slots(console, to, &Access::default(), (&[slot], to), &options)
+}
+
+fn claims(node: &Node) -> io::Result<Value> {
+    let Value::Array(mut pair) = node.ask("PUBSUB NUMSUB slotproof:claim")? else { panic!("no pair") };
+    Ok(pair.remove(1))
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_run_holds_its_shards_until_its_end() -> io::Result<()> {
+    let (cluster, [_, _, third, replica]) = with_replica(&slotproof())?;
+    let meanwhile = || {
+        cluster.nodes[2].ask("CLIENT KILL TYPE pubsub")?;
+        wait_for("the claim is back", || Ok(claims(&cluster.nodes[2])? == Value::Int(1)))?;
+        refused(&["fix", &third], "another run of slotproof is changing the shard");
+        // Another shard is free, and a failover without a loss is no break.
+        done(&["failover", &replica]).map(drop)
+    };
+    let mut console = At("Do you want to proceed", Some(meanwhile));
+    move_slot(&mut console, 1, &third)?;
+    assert!(console.1.is_none());
+    cluster.wait("the claims have ended", |c| c.all(|node| Ok(claims(node)? == Value::Int(0))))
+}
+
+#[test]
+fn a_second_run_waits_for_the_first() -> io::Result<()> {
+    let (cluster, [.., replica]) = with_replica(&slotproof())?;
+    let mut rival = cluster.nodes[0].connect()?;
+    rival.ask(&["SUBSCRIBE", "slotproof:claim"])?;
+    let mut console = At("Another run is changing", Some(|| rival.ask(&["UNSUBSCRIBE"]).map(drop)));
+    failover(&mut console, &replica, Way::Agreed, &Access::default())?;
+    assert!(console.1.is_none());
+    Ok(())
+}
+
+#[test]
+fn a_replica_keeps_its_keys_if_its_master_fails_before_the_reset() -> io::Result<()> {
+    let (mut cluster, [master, entry, _, replica]) = with_replica(&slotproof())?;
+    let mut console = At("CLUSTER RESET", Some(|| cluster.nodes[0].terminate().map(drop)));
+    let error = del_node(&mut console, &entry, &replica, &Access::default()).unwrap_err().to_string();
+    assert!(error.contains(&format!("{master} has stopped answering")), "{error}");
+    assert!(error.contains(&format!("{replica} has a copy with 1 key")), "{error}");
+    assert!(has_key(&cluster.nodes[3])?);
+    Ok(())
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_command_audits_the_state_that_it_would_make() -> io::Result<()> {
+    let (mut cluster, [master, entry, _, replica]) = with_replica(&slotproof())?;
+    let plan = run(&tool().to_string_lossy(), &["plan", "del-node", &entry, &replica], "", LIMIT)?;
+    says(&plan, &["NOT SAFE", &format!("{master} fails permanently")]);
+    cluster.nodes[0].ask("ACL SETUSER app on >secret ~* +@all")?;
+    refused(&["failover", &replica], "lacks these users");
+    cluster.nodes[0].ask("CONFIG SET min-replicas-to-write 1 min-replicas-max-lag 600")?;
+    refused(&["del-node", &entry, &replica], "would refuse writes");
+    cluster.nodes[0].ask("CONFIG SET min-replicas-to-write 0")?;
+    let new = cluster.add(&slotproof())?;
+    cluster.nodes[new].ask("CONFIG SET masteruser app masterauth wrong")?;
+    refused(
+        &["add-node", &cluster.nodes[new].address(), &entry, "--master-id", &master],
+        "would get no data",
+    );
+    // A killed del-node leaves a replica that only its master's link shows.
+    let id = cluster.nodes[3].id()?;
+    cluster.nodes[..3].iter().try_for_each(|node| node.ask(&format!("CLUSTER FORGET {id}")).map(drop))?;
+    says(&done(&["del-node", &entry, &id])?, &[&format!("{master} has no replica")]);
+    assert!(!has_key(&cluster.nodes[3])?);
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs Valkey 9.1"]
+fn the_replica_of_a_restarted_master_is_spared_and_can_take_over() -> io::Result<()> {
+    let (mut cluster, [_, entry, third, replica]) = with_replica(&valkey())?;
+    let restart = || {
+        cluster.nodes[0].set("repl-diskless-sync-delay", "3600")?;
+        cluster.nodes[0].kill();
+        cluster.nodes[0].restart()?;
+        cluster.wait_settled()
+    };
+    let error = move_slot(&mut At("Do you want to proceed", Some(restart)), 1, &third).unwrap_err();
+    assert!(is_doubt(&error) && error.to_string().contains("has restarted. The slot 0 may lack"), "{error}");
+    refused(&["del-node", &entry, &replica], "may have the only copy");
+    refused(&["failover", &replica], "may have the only copy");
+    refused(&["reshard", &entry, "--ranges", "0", "--to", &entry, "--no-plan"], "may have the only copy");
+    assert_eq!(operate(&["fix", &entry], "")?.status.code(), Some(3));
+    done(&["failover", &replica, "--takeover"])?;
+    wait_for("the master has the key again", || has_key(&cluster.nodes[0]))
+}
+
+/// The servers keep the moved keys at a source that follows its target, until it has synchronised.
+#[test]
+#[ignore = "needs Redis 8.8 and Valkey 9.1"]
+fn a_shard_leaves_directly_after_its_last_slot() -> io::Result<()> {
+    for program in [valkey(), redis_8(), slotproof()] {
+        let (cluster, [master, entry, _, replica]) = with_replica(&program)?;
+        cluster.nodes[1].ask("CONFIG SET repl-diskless-sync-delay 5")?;
+        done(&[
+            "reshard",
+            &entry,
+            "--ranges",
+            "0",
+            "--to",
+            &entry,
+            "--migration",
+            "atomic",
+            "--no-plan",
+            "--yes",
+        ])?;
+        done(&["del-node", &entry, &replica])?;
+        done(&["del-node", &entry, &master])?;
+        assert!(has_key(&cluster.nodes[1])?);
+    }
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs redis-server 7.0 and Valkey 9.1"]
+fn the_slots_of_a_forgotten_master_that_runs_are_not_given_away() -> io::Result<()> {
+    for program in [valkey(), Program::Redis, slotproof()] {
+        let cluster = Cluster::start(3, &program, &[], false)?;
+        cluster.form(3)?;
+        cluster.nodes[0].ask(&format!("SET {} kept", key_of(0, 0)))?;
+        let forget = format!("CLUSTER FORGET {}", cluster.nodes[0].id()?);
+        cluster.nodes[1..].iter().try_for_each(|node| node.ask(&forget).map(drop))?;
+        refused(&["fix", &cluster.nodes[1].address(), "--yes"], "It may be a forgotten master");
+        assert!(has_key(&cluster.nodes[0])?);
+    }
+    Ok(())
+}

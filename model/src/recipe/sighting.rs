@@ -1,0 +1,117 @@
+//! What the nodes of a cluster say at one moment, and which of them may have a last copy.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::{Holding, LastCopy};
+use crate::{NodeId, SLOTS, SlotSet};
+
+/// What a node says about its role and its data. `None` stands for a fact that it does not tell.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Sighting {
+    /// Its master, its keys and its place in the replication stream.
+    pub holding: Holding,
+    /// The slots that it owns.
+    pub slots: SlotSet,
+    /// The slots that it migrates or imports.
+    pub open: SlotSet,
+    /// The nodes that it knows, with their slots.
+    pub view: BTreeMap<NodeId, Arc<SlotSet>>,
+    /// The name of its process, which each restart changes.
+    pub run_id: Option<String>,
+    /// The stream that its own continues, and the first offset that the two do not share. A full
+    /// synchronisation clears it.
+    pub fork: Option<(String, u64)>,
+    /// How many requests for votes it has sent.
+    pub vote_requests: u64,
+    /// Whether it is a replica that has had no link since it started or joined its shard.
+    pub was_never_linked: bool,
+    /// Whether each write is on its disk before the reply.
+    pub is_durable: bool,
+}
+
+/// The nodes that answer.
+pub type Sightings = BTreeMap<NodeId, Sighting>;
+
+impl Default for Sighting {
+    fn default() -> Self {
+        Self {
+            holding: Holding::default(),
+            slots: SlotSet::new(SLOTS),
+            open: SlotSet::new(SLOTS),
+            view: BTreeMap::new(),
+            run_id: None,
+            fork: None,
+            vote_requests: 0,
+            was_never_linked: false,
+            is_durable: false,
+        }
+    }
+}
+
+impl Sighting {
+    pub(super) fn is_master(&self) -> bool {
+        self.holding.master.is_none()
+    }
+
+    pub(super) fn may_have_keys(&self) -> bool {
+        self.holding.keys != Some(0)
+    }
+
+    /// Returns its replication ID.
+    pub(super) fn stream(&self) -> Option<&String> {
+        self.holding.position.as_ref().map(|(id, _)| id)
+    }
+
+    /// Whether its stream began with each write of `other`, as after a promotion without a loss or
+    /// a restart from a complete snapshot.
+    pub(super) fn continues(&self, other: &Self) -> bool {
+        let both = self.fork.as_ref().zip(other.holding.position.as_ref());
+        both.is_some_and(|((former, end), (id, offset))| former == id && offset < end)
+    }
+}
+
+/// Returns a node, its master, the master of that one, and so on. The last one may not answer.
+fn chain(node: NodeId, nodes: &Sightings) -> impl Iterator<Item = NodeId> {
+    std::iter::successors(Some(node), |id| nodes.get(id)?.holding.master).take(nodes.len() + 1)
+}
+
+/// Returns the master that a node follows, directly or through other replicas, or else the node.
+pub fn leader(node: NodeId, nodes: &Sightings) -> NodeId {
+    chain(node, nodes).last().unwrap_or(node)
+}
+
+/// Returns the nodes of a node's shard that answer.
+pub fn shard(node: NodeId, nodes: &Sightings) -> impl Iterator<Item = NodeId> {
+    let master = leader(node, nodes);
+    nodes.keys().copied().filter(move |id| chain(*id, nodes).any(|above| above == master))
+}
+
+/// Returns the sign that a replica may have writes which its master lacks.
+pub fn last_copy(replica: NodeId, nodes: &Sightings) -> Option<LastCopy> {
+    let master = nodes.get(&leader(replica, nodes));
+    let holding = |id: NodeId| {
+        let node = nodes.get(&id)?;
+        let mut holding = node.holding.clone();
+        holding.is_linked |= master.is_some_and(|master| master.continues(node));
+        Some((id, holding))
+    };
+    let (_, sign) = LastCopy::lost_with(replica, &chain(replica, nodes).filter_map(holding).collect())?;
+    // A restart from an append-only file gives a new replication ID, although it loses nothing.
+    let has_restarted_whole = sign == LastCopy::OtherHistory && master.is_some_and(|it| it.is_durable);
+    (nodes.get(&replica)?.may_have_keys() && !has_restarted_whole).then_some(sign)
+}
+
+/// Whether a master that answers seems to have lost writes which this replica still has. The next
+/// synchronisation destroys them, so no command may wait for it.
+pub fn is_ahead_of_master(replica: NodeId, nodes: &Sightings) -> bool {
+    let has_sign = matches!(last_copy(replica, nodes), Some(LastCopy::FewerKeys | LastCopy::OtherHistory));
+    has_sign && nodes[&replica].holding.keys.is_some() && !awaits_first_copy(replica, nodes)
+}
+
+/// Whether a replica has another history only because it has restarted or come from another shard,
+/// as in a rolling update or after its last slot has moved. A command may wait for its link.
+pub fn awaits_first_copy(replica: NodeId, nodes: &Sightings) -> bool {
+    last_copy(replica, nodes) == Some(LastCopy::OtherHistory) && nodes[&replica].was_never_linked
+}

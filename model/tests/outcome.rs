@@ -1,0 +1,189 @@
+//! The rules that grant success to a command, and that spare a last copy.
+
+use std::sync::Arc;
+
+use slotproof_model::recipe::LastCopy;
+use slotproof_model::recipe::membership::{Consent, Danger, Manner, Role, Step, leave};
+use slotproof_model::recipe::outcome::{Cause, Goal, Intent, judge};
+use slotproof_model::recipe::sighting::{Sighting, Sightings, is_ahead_of_master};
+use slotproof_model::{NodeId, SLOTS, Slot, SlotSet};
+
+/// Two masters, and a replica of the first one.
+const A: u128 = 1;
+const B: u128 = 2;
+const R: u128 = 3;
+
+type Event = fn(&mut Sightings);
+
+fn id(n: u128) -> NodeId {
+    NodeId::from_seed(n)
+}
+
+fn slots(range: std::ops::Range<u16>) -> SlotSet {
+    let mut set = SlotSet::new(SLOTS);
+    for slot in range {
+        set.insert(Slot::new(slot));
+    }
+    set
+}
+
+fn at(nodes: &mut Sightings, n: u128) -> &mut Sighting {
+    nodes.get_mut(&id(n)).expect("it answers")
+}
+
+fn after(events: &[Event]) -> Sightings {
+    let all = [(A, "a", 0..1), (B, "b", 1..SLOTS), (R, "a", 0..0)];
+    let mut nodes = Sightings::from_iter(all.clone().map(|(n, stream, owned)| {
+        let mut it = Sighting::default();
+        it.holding.master = (n == R).then_some(id(A));
+        it.holding.is_linked = n == R;
+        it.holding.keys = Some(5);
+        it.holding.position = Some((stream.into(), 100));
+        it.slots = slots(owned);
+        it.view = all.clone().map(|(n, _, owned)| (id(n), Arc::new(slots(owned)))).into();
+        it.run_id = Some("first".into());
+        (id(n), it)
+    }));
+    events.iter().for_each(|event| event(&mut nodes));
+    nodes
+}
+
+const NEW_STREAM: Event = |it| at(it, A).holding.position = Some(("new".into(), 0));
+const UNLINKED: Event = |it| at(it, R).holding.is_linked = false;
+const RESTART: Event = |it| {
+    at(it, A).run_id = Some("second".into());
+    NEW_STREAM(it);
+    UNLINKED(it);
+};
+const EMPTY: Event = |it| at(it, A).holding.keys = Some(0);
+const DURABLE: Event = |it| at(it, A).is_durable = true;
+const SILENT: Event = |it| drop(it.remove(&id(A)));
+const FORK: Event = |it| at(it, A).fork = Some(("a".into(), 101));
+const NEVER_LINKED: Event = |it| at(it, R).was_never_linked = true;
+const ELECTION: Event = |it| at(it, R).vote_requests += 1;
+const PROMOTION: Event = |it| {
+    let replica = at(it, R);
+    replica.holding.master = None;
+    replica.holding.position = Some(("new".into(), 100));
+    replica.fork = Some(("a".into(), 101));
+    replica.slots = slots(0..1);
+};
+const DEMOTION: Event = |it| {
+    at(it, A).holding.master = Some(id(R));
+    at(it, A).slots = slots(0..0);
+};
+const LATE_WRITE: Event = |it| at(it, A).holding.position = Some(("a".into(), 101));
+const DRAINED: Event = |it| {
+    at(it, A).holding.master = Some(id(B));
+    at(it, A).slots = slots(0..0);
+    at(it, B).slots = slots(0..SLOTS);
+};
+
+#[test]
+fn each_break_in_the_history_of_a_master_denies_success() {
+    let cases: [(&[Event], &[Event], _); 15] = [
+        (&[], &[LATE_WRITE], None),
+        (&[], &[NEW_STREAM], None),
+        (&[], &[SILENT], Some(Cause::Silent)),
+        (&[], &[RESTART], Some(Cause::Restarted)),
+        (&[DURABLE], &[RESTART, DURABLE], None),
+        (&[DURABLE], &[RESTART], Some(Cause::Restarted)),
+        (&[], &[RESTART, DURABLE], Some(Cause::Restarted)),
+        (&[], &[PROMOTION], Some(Cause::Replaced)),
+        (&[], &[PROMOTION, DEMOTION], None),
+        (&[], &[PROMOTION, DEMOTION, LATE_WRITE], Some(Cause::Replaced)),
+        (&[], &[PROMOTION, DEMOTION, NEW_STREAM, FORK], None),
+        (&[], &[PROMOTION, DEMOTION, NEW_STREAM], Some(Cause::Replaced)),
+        (&[], &[NEW_STREAM, FORK], Some(Cause::Replaced)),
+        (&[], &[DRAINED], None),
+        (&[], &[DRAINED, ELECTION], Some(Cause::Replaced)),
+    ];
+    for (n, (first, then, cause)) in cases.into_iter().enumerate() {
+        let outcome = judge(&Intent::default(), &after(first), &after(then));
+        assert_eq!(Vec::from_iter(outcome.breaks.iter().map(|it| it.cause)), cause.as_slice(), "case {n}");
+        assert_eq!(outcome.is_done(), cause.is_none(), "case {n}");
+    }
+}
+
+#[test]
+fn a_break_names_the_moved_slots_and_the_copy() {
+    let mut intent = Intent::default();
+    intent.goals.push(Goal::Owns(id(A), slots(1..3)));
+    let broken = judge(&intent, &after(&[]), &after(&[RESTART])).breaks.remove(0);
+    assert_eq!((broken.master, broken.slots, broken.copies), (id(A), slots(0..3), vec![id(R)]));
+}
+
+#[test]
+fn each_goal_can_be_missed() {
+    let open: Event = |it| at(it, B).open = slots(0..1);
+    let forgotten: Event = |it| it.values_mut().for_each(|node| drop(node.view.remove(&id(R))));
+    let heard: Event = |it| drop([B, R].map(|n| at(it, n).view.insert(id(R), Arc::new(slots(0..1)))));
+    let cases: [(_, &[Event], &[Event]); 8] = [
+        (Goal::Owns(id(B), slots(0..1)), &[DRAINED], &[]),
+        (Goal::Owns(id(B), slots(0..1)), &[DRAINED], &[DRAINED, open]),
+        (Goal::Leads(id(R)), &[PROMOTION, DEMOTION, heard], &[PROMOTION, DEMOTION]),
+        (Goal::Follows(id(A), id(B)), &[DRAINED], &[]),
+        (Goal::Joined(id(R)), &[], &[forgotten]),
+        (Goal::Left(id(R)), &[forgotten], &[]),
+        (Goal::InOrder, &[], &[open]),
+        (Goal::InOrder, &[], &[PROMOTION]),
+    ];
+    for (goal, reached, missed) in cases {
+        let mut intent = Intent::default();
+        intent.goals.push(goal);
+        assert!(judge(&intent, &after(&[]), &after(reached)).is_done(), "{intent:?}");
+        assert_eq!(judge(&intent, &after(&[]), &after(missed)).missed, intent.goals);
+    }
+}
+
+#[test]
+fn a_repair_leaves_no_keys_at_the_replica_of_a_dead_master() {
+    let mut intent = Intent::default();
+    intent.goals.push(Goal::InOrder);
+    let nodes = after(&[DRAINED, SILENT]);
+    let broken = judge(&intent, &nodes, &nodes).breaks.remove(0);
+    assert_eq!((broken.cause, broken.copies), (Cause::LeftBehind, vec![id(R)]));
+}
+
+#[test]
+fn a_possible_last_copy_is_neither_emptied_nor_awaited() {
+    let cases: [(&[Event], _, _); 10] = [
+        (&[], None, false),
+        (&[UNLINKED], None, false),
+        (&[SILENT], Some(LastCopy::NoMaster), false),
+        (&[RESTART], Some(LastCopy::OtherHistory), true),
+        (&[RESTART, EMPTY], Some(LastCopy::FewerKeys), true),
+        (&[RESTART, FORK], None, false),
+        (&[RESTART, DURABLE], None, false),
+        (&[RESTART, DURABLE, EMPTY], Some(LastCopy::FewerKeys), true),
+        (&[RESTART, NEVER_LINKED], Some(LastCopy::OtherHistory), false),
+        (&[RESTART, NEVER_LINKED, EMPTY], Some(LastCopy::FewerKeys), true),
+    ];
+    for (n, (events, sign, is_ahead)) in cases.into_iter().enumerate() {
+        let nodes = after(events);
+        assert_eq!(is_ahead_of_master(id(R), &nodes), is_ahead, "case {n}");
+        for step in [Step::Reset(id(R)), Step::Replicate(id(R), id(B))] {
+            assert_eq!(step.danger(&nodes, Consent::Spare), sign.map(Danger::Empties), "case {n}");
+            assert_eq!(step.danger(&nodes, Consent::Last), None);
+        }
+    }
+    assert_eq!(Step::Reset(id(R)).danger(&after(&[PROMOTION]), Consent::Last), Some(Danger::Changed));
+}
+
+#[test]
+fn only_a_replica_that_has_had_the_keys_takes_over() {
+    let danger =
+        |events: &[Event]| Step::Failover(id(R), Manner::Takeover).danger(&after(events), Consent::Spare);
+    assert_eq!(danger(&[RESTART, |it| at(it, A).holding.keys = Some(9)]), None);
+    assert_eq!(danger(&[NEW_STREAM, |it| at(it, R).holding.keys = Some(0)]), Some(Danger::Overwrites(id(A))));
+}
+
+#[test]
+fn a_master_leaves_after_its_replica_and_is_reset_last() {
+    let [a, b, r] = [A, B, R].map(id);
+    let roles =
+        [(a, None), (b, None), (r, Some(a))].map(|(id, master)| Role { id, master, has_slots: id == b });
+    let steps = vec![Step::Replicate(r, b), Step::Forget(b, a), Step::Forget(r, a), Step::Reset(a)];
+    assert_eq!(leave(a, &roles), Some(steps));
+    assert_eq!(leave(a, &[roles[0], roles[2]]), None);
+}
