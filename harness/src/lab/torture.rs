@@ -6,6 +6,7 @@
 //! that only the master had acknowledged may be lost if that master was replaced without its
 //! consent, because replication is asynchronous. Such losses are counted.
 
+mod changes;
 mod evidence;
 mod fault;
 pub mod handover;
@@ -14,6 +15,7 @@ mod operator;
 mod outage;
 mod repair;
 mod revived;
+mod rounds;
 mod setup;
 mod strain;
 

@@ -13,7 +13,6 @@ mod table;
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 
 use clap::{Args, value_parser};
 
@@ -21,6 +20,7 @@ use self::mover::{Mover, Programs};
 pub use self::round::Outcome;
 use self::strike::{Fault, Strike};
 pub use self::table::Table;
+use super::rounds::in_parallel;
 use crate::lab::cluster::Cluster;
 
 /// The file in the directory of a cluster that has the output of the mover and of its repair.
@@ -78,20 +78,10 @@ pub fn run(
     let strikes = strikes.filter(|it| options.faults.is_empty() || options.faults.contains(&it.fault));
     // The movers take turns, so that both meet the same load of the machine.
     let rounds = strikes.take(options.rounds as usize).flat_map(|it| movers.iter().map(move |by| (it, *by)));
-    let rounds = Mutex::new(rounds);
-    let next = || rounds.lock().unwrap_or_else(PoisonError::into_inner).next();
     let one = |(strike, mover): (Strike, Mover)| {
         let mut cluster = nodes::configured(options, strike.fault)?;
         let outcome = round::run(&mut cluster, options, &programs, strike, mover);
         ended(&outcome, &cluster).map(|()| outcome)
     };
-    let work = || std::iter::from_fn(next).map(one).collect::<io::Result<Vec<_>>>();
-    std::thread::scope(|scope| {
-        let threads: Vec<_> = (0..options.clusters).map(|_| scope.spawn(work)).collect();
-        let mut outcomes = Vec::new();
-        for thread in threads {
-            outcomes.extend(thread.join().map_err(|_| io::Error::other("a round has panicked"))??);
-        }
-        Ok(Table::new(outcomes))
-    })
+    in_parallel(options.clusters, rounds, one).map(Table::new)
 }

@@ -12,6 +12,7 @@ use super::MOVER_LOG;
 use super::nodes::ENTRY;
 use crate::lab::cluster::{Cluster, PATIENCE, Process};
 use crate::lab::tools;
+use crate::lab::torture::rounds::cli_name;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub(super) enum Mover {
@@ -32,8 +33,7 @@ pub(super) struct Programs {
 impl Programs {
     /// Checks that the server and the program beside it run.
     pub(super) fn find(tool: &Path, server: &Path) -> io::Result<Self> {
-        let is_valkey = server.file_name().is_some_and(|name| name.to_string_lossy().starts_with("valkey"));
-        let cli_name = if is_valkey { "valkey-cli" } else { "redis-cli" };
+        let cli_name = cli_name(server);
         let cli = server.with_file_name(cli_name);
         for program in [server, &cli] {
             tools::run(&program.to_string_lossy(), &["--version"], "", PATIENCE)?.success()?;

@@ -1,17 +1,17 @@
-//! The cluster of a round, and what its nodes show of a move. Many rounds share a processor, so
-//! this file waits with longer pauses than [`Cluster::wait`].
+//! The cluster of a round, and what its nodes show of a move.
 
 use std::io;
-use std::time::{Duration, Instant};
 
 use slotproof_model::SLOTS;
 
 use super::Options;
-use super::keys::{MOVED_SLOTS, confirm};
+use super::keys::MOVED_SLOTS;
 use super::strike::Fault;
 use crate::admin::reshard::ranges;
 use crate::admin::resp::{Connection, Value, info_field};
 use crate::lab::cluster::{Cluster, Node, PATIENCE, Program, parse_view};
+use crate::lab::torture::changes::confirm;
+use crate::lab::torture::rounds::within;
 use crate::lab::torture::{SHARDS, role};
 
 /// The positions of the masters. No fault strikes the third one, and it has no replica.
@@ -19,24 +19,11 @@ pub(super) const SOURCE: usize = 0;
 pub(super) const TARGET: usize = 1;
 pub(super) const ENTRY: usize = 2;
 const NODES: usize = 5;
-const PAUSE: Duration = Duration::from_millis(150);
 /// The least duration of the snapshot of an atomic migration, so that a fault can strike within it.
 const SNAPSHOT_MICROS: u32 = 100_000;
 
 pub(super) fn replica_of(cluster: &Cluster, master: usize) -> &Node {
     &cluster.nodes[SHARDS + master]
-}
-
-/// Returns whether a condition has become true in time. An error counts as false.
-pub(super) fn within(limit: Duration, fact: impl Fn() -> io::Result<bool>) -> bool {
-    let begun = Instant::now();
-    while !fact().unwrap_or(false) {
-        if begun.elapsed() > limit {
-            return false;
-        }
-        std::thread::sleep(PAUSE);
-    }
-    true
 }
 
 /// Returns a cluster without nodes.

@@ -6,15 +6,17 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use super::Options;
-use super::keys::{Harm, Keys, MOVED_SLOTS, Signals, unchanged};
+use super::keys::{Keys, MOVED_SLOTS, Signals, unchanged};
 use super::mover::{End, Mover, Programs, Running, log};
-use super::nodes::{self, SOURCE, TARGET, is_replaced, replica_of, within};
+use super::nodes::{self, SOURCE, TARGET, is_replaced, replica_of};
 use super::strike::{Fault, Point, Strike};
 use crate::admin::resp::Connection;
 use crate::lab::client::Client;
 use crate::lab::cluster::{Cluster, Node, Program};
 use crate::lab::random::Random;
+use crate::lab::torture::changes::Harm;
 use crate::lab::torture::role;
+use crate::lab::torture::rounds::within;
 
 /// How long a mover may take while nothing has failed.
 const MOVE_LIMIT: Duration = Duration::from_secs(300);

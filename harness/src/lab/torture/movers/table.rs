@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use super::keys::Harm;
 use super::mover::End;
 use super::round::{Event, Outcome};
 use super::strike::Fault;
+use crate::lab::torture::changes::Harm;
 
 const HARMS: [(Harm, &str); 4] = [
     (Harm::Lost, "confirmed keys lost"),
