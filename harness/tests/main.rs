@@ -53,6 +53,7 @@ mod several_processes;
 mod simulate;
 mod streams;
 mod support;
+mod sweep;
 mod tls;
 mod unfinished;
 mod verdicts;

@@ -9,17 +9,17 @@ use slotproof::lab::tools::run;
 
 use crate::support::{LIMIT, redis_8, tool};
 
-fn docs() -> PathBuf {
+pub(crate) fn docs() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs")
 }
 
 /// Returns the blocks of code in one language.
-fn blocks<'a>(page: &'a str, language: &'a str) -> impl Iterator<Item = &'a str> {
+pub(crate) fn blocks<'a>(page: &'a str, language: &'a str) -> impl Iterator<Item = &'a str> {
     page.split("```").skip(1).step_by(2).filter_map(move |block| block.strip_prefix(language))
 }
 
 /// Returns a new directory with a link to the tool.
-fn workplace() -> io::Result<tempfile::TempDir> {
+pub(crate) fn workplace() -> io::Result<tempfile::TempDir> {
     let dir = tempfile::tempdir()?;
     std::os::unix::fs::symlink(tool(), dir.path().join("slotproof"))?;
     Ok(dir)
@@ -32,7 +32,7 @@ fn shell(dir: &Path, line: &str) -> io::Result<String> {
 }
 
 /// Asserts that the output has the texts between the `...` of `shown`, in their order.
-fn assert_shows(output: &str, shown: &str) {
+pub(crate) fn assert_shows(output: &str, shown: &str) {
     let mut rest = output;
     for part in shown.split("...").map(str::trim) {
         rest = rest.split_once(part).unwrap_or_else(|| panic!("no {part:?} in:\n{output}")).1;

@@ -29,6 +29,7 @@ mod storage;
 mod switched;
 mod table;
 pub(crate) mod torture;
+mod torture_commands;
 mod torture_handovers;
 mod torture_movers;
 mod url;

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use clap::{Args, Subcommand};
 use slotproof::lab::cluster::Cluster;
 use slotproof::lab::conform::{Coverage, conform};
-use slotproof::lab::torture::{AnyFault, Outcome, Plan, Report, movers, run_among};
+use slotproof::lab::torture::{AnyFault, Outcome, Plan, Report, commands, movers, run_among};
 
 use super::out;
 
@@ -53,6 +53,12 @@ pub(crate) struct Torture {
 
 #[derive(Subcommand, Debug)]
 enum Command {
+    /// Repeat a change of a cluster with a fault at each request, and check that success means that
+    /// the keys are there. It tests this tool, the server's own program, or a program of yours.
+    ///
+    /// Each run starts its own servers on the loopback address. No existing cluster is touched.
+    #[command(after_help = super::torture_commands::STATUSES)]
+    Commands(commands::Options),
     /// Move slots of Valkey or Redis with this tool and with the server's own program, under the same
     /// faults, and print a table of what each has lost.
     Movers {
@@ -65,8 +71,12 @@ enum Command {
 }
 
 pub(crate) fn run(args: &Torture) -> ExitCode {
-    if let Some(Command::Movers { options, keep }) = &args.command {
-        return super::torture_movers::run(options, keep.as_deref());
+    match &args.command {
+        Some(Command::Commands(options)) => return super::torture_commands::run(options),
+        Some(Command::Movers { options, keep }) => {
+            return super::torture_movers::run(options, keep.as_deref());
+        }
+        None => {}
     }
     match all(args) {
         Ok(true) => ExitCode::SUCCESS,

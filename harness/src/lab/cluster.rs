@@ -128,6 +128,11 @@ impl Cluster {
         self.dir.path()
     }
 
+    /// Returns a handle for further processes that must end with the nodes.
+    pub(crate) fn leash(&self) -> Leash {
+        self.watchdog.leash()
+    }
+
     /// Introduces all nodes to each other through the first one, and waits until each node knows
     /// all.
     pub fn meet(&self) -> io::Result<()> {
@@ -402,13 +407,18 @@ impl Node {
     /// Sets a directive, for the running process and for later starts.
     pub fn set(&mut self, directive: &str, value: &str) -> io::Result<()> {
         self.ask(&format!("CONFIG SET {directive} {value}"))?;
+        self.set_for_starts(directive, value);
+        Ok(())
+    }
+
+    /// Sets a directive for later starts only.
+    pub(crate) fn set_for_starts(&mut self, directive: &str, value: &str) {
         let name = format!("--{directive}");
         if let Some(at) = self.extra.iter().position(|option| *option == name) {
             self.extra.drain(at..at + 2);
         }
         // The option `--trace` stays the last one.
         self.extra.splice(0..0, [name, value.to_string()]);
-        Ok(())
     }
 
     /// Prevents all files of the process from growing, as if the disk were full, until

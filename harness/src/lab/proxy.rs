@@ -39,7 +39,11 @@ impl std::fmt::Debug for Handler {
 impl Proxy {
     /// Listens on a port that the system chooses. Connections wait until [`Self::serve`] is called.
     pub fn listen() -> io::Result<Self> {
-        let port = ReservedPort::any()?;
+        Self::listen_at(ReservedPort::any()?)
+    }
+
+    /// Like [`Self::listen`], on this port.
+    pub(crate) fn listen_at(port: ReservedPort) -> io::Result<Self> {
         let listener = Some(TcpListener::bind((Ipv4Addr::LOCALHOST, port.number))?);
         Ok(Self { listener, handler: None, acceptor: Mutex::default(), port })
     }
@@ -169,8 +173,9 @@ impl Part<'_> {
     }
 
     /// Writes these bytes to its receiver, in the place of the part.
-    pub(crate) fn replace(mut self, bytes: &[u8]) -> io::Result<()> {
-        io::Write::write_all(&mut self.to, bytes)
+    pub(crate) fn replace(&self, bytes: &[u8]) -> io::Result<()> {
+        let mut to = self.to;
+        io::Write::write_all(&mut to, bytes)
     }
 }
 

@@ -7,6 +7,8 @@
 //! consent, because replication is asynchronous. Such losses are counted.
 
 mod changes;
+#[doc(hidden)]
+pub mod commands;
 mod evidence;
 mod fault;
 pub mod handover;

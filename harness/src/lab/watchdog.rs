@@ -64,6 +64,16 @@ impl Leash {
         self.line(&format!("- {pid}\n"));
     }
 
+    /// Like [`Self::watch`], for all processes of a group.
+    pub(crate) fn watch_group(&self, leader: u32) {
+        self.line(&format!("+ -{leader}\n"));
+    }
+
+    /// Like [`Self::release`], for a group.
+    pub(crate) fn release_group(&self, leader: u32) {
+        self.line(&format!("- -{leader}\n"));
+    }
+
     fn line(&self, line: &str) {
         if let Ok(mut pipe) = self.0.lock()
             && let Some(pipe) = pipe.as_mut()

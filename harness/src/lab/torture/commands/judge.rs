@@ -1,0 +1,308 @@
+//! Decides about one run from what was seen. It contacts no node.
+
+use std::collections::BTreeSet;
+
+use super::cases::Case;
+use super::faults::Fault;
+use super::keys::{Key, Losses, Written};
+use super::nodes::Role;
+use super::points::Request;
+use super::subjects::Subject;
+use crate::lab::torture::changes::Harm;
+
+/// What a run has shown.
+#[derive(Debug, Default)]
+pub(super) struct Seen {
+    pub(super) requests: Vec<Request>,
+    pub(super) struck: Option<Struck>,
+    /// The exit status of each program that no fault has killed, unless it reached the time limit.
+    pub(super) statuses: Vec<Option<i32>>,
+    pub(super) last_line: String,
+    /// The position of each request that can delete keys, and the keys that only its node had then.
+    pub(super) last_copies: Vec<(usize, BTreeSet<Key>)>,
+    /// Whether the program ran until a restarted master could overwrite its replica.
+    pub(super) has_awaited_wipe: bool,
+    /// Whether the change is made. This is not asked after the failure of a node.
+    pub(super) is_done: bool,
+    pub(super) losses: Losses,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Struck {
+    /// The position of the request that was held for the fault, unless the program had ended.
+    pub(super) position: Option<usize>,
+    /// The number of requests that the program had sent when the fault took effect.
+    pub(super) sent: usize,
+}
+
+impl Seen {
+    pub(super) fn has_succeeded(&self) -> bool {
+        self.statuses.contains(&Some(0))
+    }
+
+    pub(super) fn was_stopped(&self) -> bool {
+        self.statuses.is_empty() || self.statuses.contains(&None)
+    }
+
+    /// Whether the program had made its last change, had read the node after that, and asked it
+    /// nothing after the fault. Every program has such a last look.
+    fn was_after_last_look(&self, node: Role, held: usize, sent: usize) -> bool {
+        let last_change = self.requests.iter().rposition(Request::changes);
+        let last_look = self.requests.iter().rposition(|it| it.node == node);
+        last_change < Some(held)
+            && last_change < last_look
+            && last_look < Some(sent)
+            && self.requests[held].node != node
+    }
+}
+
+/// What `slotproof plan` says about a command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Plan {
+    /// With `excludes_restarts`, it names masters whose restart it does not cover.
+    Safe {
+        excludes_restarts: bool,
+    },
+    NotSafe,
+    Unknown,
+    Missing,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Verdict {
+    Clean,
+    /// The program did not reach the point. The run has passed as one without a fault.
+    NotStruck,
+    /// Keys are lost, and these reasons together say why the run has not failed.
+    Excused(Vec<Excuse>),
+    Failed(Failure, Vec<(Key, Harm)>),
+    NoResult(String),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Failure {
+    FalseSuccess,
+    DestroyedLastCopy,
+    FalsePlan,
+    Refused,
+    NotRepeatable,
+    NotDone,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Excuse {
+    Unconfirmed,
+    AlsoWithoutProgram,
+    Reported,
+    AfterEnd,
+    AfterLastLook,
+    RequestOnItsWay,
+    PlanNotSafe,
+    PlanUnknown,
+    PlanExcludesRestart,
+}
+
+/// Judges a run. `control` returns the losses without the program. It and `plan` cost a run each,
+/// and are called only if keys are lost.
+pub(super) fn judge(
+    case: &Case,
+    seen: &Seen,
+    control: impl FnOnce() -> Result<Losses, String>,
+    plan: impl FnOnce() -> Result<Plan, String>,
+) -> Verdict {
+    let fault = seen.struck.and(case.fault());
+    let verdict = judge_keys(case, fault, seen, control, plan).unwrap_or_else(Verdict::NoResult);
+    match (verdict, judge_status(case, fault, seen)) {
+        (failed @ Verdict::Failed(..), _) | (_, Some(failed)) => failed,
+        (Verdict::Clean | Verdict::Excused(_), _) if fault != case.fault() => Verdict::NotStruck,
+        (verdict, None) => verdict,
+    }
+}
+
+const STOPPED: &str = "the program has not ended within its time limit";
+
+fn judge_keys(
+    case: &Case,
+    fault: Option<Fault>,
+    seen: &Seen,
+    control: impl FnOnce() -> Result<Losses, String>,
+    plan: impl FnOnce() -> Result<Plan, String>,
+) -> Result<Verdict, String> {
+    let failed_node = fault.and_then(Fault::failed_node);
+    let mut lost = seen.losses.harms.clone();
+    if lost.is_empty() {
+        return Ok(Verdict::Clean);
+    }
+    // Replication is asynchronous. But while no node fails, each acknowledged write must stay.
+    lost.retain(|(_, harm)| *harm != Harm::Unconfirmed || failed_node.is_none());
+    if lost.is_empty() {
+        return Ok(Verdict::Excused(vec![Excuse::Unconfirmed]));
+    }
+    let control = control()?;
+    let gone = &seen.losses.gone - &control.gone;
+    let destroyed =
+        || Verdict::Failed(Failure::DestroyedLastCopy, gone.iter().map(|key| (*key, Harm::Lost)).collect());
+    lost.retain(|loss| !control.harms.iter().any(|known| is_alike(*loss, *known)));
+
+    let mut excuses = Vec::new();
+    if seen.has_succeeded() && !lost.is_empty() {
+        excuses.push(match seen.struck.zip(failed_node) {
+            Some((Struck { position: None, .. }, _)) => Excuse::AfterEnd,
+            Some((Struck { position: Some(held), sent }, node))
+                if seen.was_after_last_look(node, held, sent) =>
+            {
+                Excuse::AfterLastLook
+            }
+            _ => return Ok(Verdict::Failed(Failure::FalseSuccess, lost)),
+        });
+    }
+    // If no node has failed, only the program can have destroyed a key, or have waited for that.
+    if !gone.is_empty() && (failed_node.is_none() || seen.has_awaited_wipe) {
+        return Ok(destroyed());
+    }
+    if let Some((position, _)) = seen.last_copies.iter().rfind(|(_, keys)| !keys.is_disjoint(&gone)) {
+        // No reading can protect the very request during which the other copy fails.
+        if seen.has_succeeded() || seen.struck.and_then(|it| it.position) != Some(*position) {
+            return Ok(destroyed());
+        }
+        excuses.push(Excuse::RequestOnItsWay);
+    }
+    if lost.is_empty() {
+        excuses.push(Excuse::AlsoWithoutProgram);
+        return Ok(Verdict::Excused(excuses));
+    }
+    if !seen.has_succeeded() {
+        if seen.was_stopped() {
+            return Err(STOPPED.into());
+        }
+        excuses.push(Excuse::Reported);
+    }
+    let restarts_without_file =
+        matches!(fault, Some(Fault::Restarts(_))) && !case.start.has_append_only_files();
+    excuses.extend(match plan()? {
+        Plan::Safe { excludes_restarts: true } if restarts_without_file => Some(Excuse::PlanExcludesRestart),
+        Plan::Safe { .. } => return Ok(Verdict::Failed(Failure::FalsePlan, lost)),
+        Plan::NotSafe => Some(Excuse::PlanNotSafe),
+        Plan::Unknown => Some(Excuse::PlanUnknown),
+        Plan::Missing => None,
+    });
+    Ok(Verdict::Excused(excuses))
+}
+
+/// Whether two runs have the same loss. The client's changes differ between runs, so its keys in one
+/// slot stand for each other. An error is not as bad as a wrong answer, and does not excuse one.
+fn is_alike((key, harm): (Key, Harm), (known, known_harm): (Key, Harm)) -> bool {
+    let are_changed = key.written != Written::Once && known.written != Written::Once;
+    let is_as_bad = match known_harm {
+        Harm::Lost | Harm::Back => true,
+        Harm::Unreadable | Harm::Unconfirmed => harm == known_harm,
+    };
+    is_as_bad && (key == known || are_changed && key.tag == known.tag)
+}
+
+/// Finds a success without the change, and a refusal without a reason.
+fn judge_status(case: &Case, fault: Option<Fault>, seen: &Seen) -> Option<Verdict> {
+    let failed = |failure| Some(Verdict::Failed(failure, Vec::new()));
+    if seen.has_succeeded() {
+        if seen.requests.is_empty() {
+            return Some(Verdict::NoResult("the program has sent no request to these nodes".into()));
+        }
+        // A failover or a rival may undo the change after it was made.
+        let may_be_undone = fault.and_then(Fault::failed_node).is_some()
+            || fault == Some(Fault::Second) && case.subject.moves_slot();
+        return failed(Failure::NotDone).filter(|_| !seen.is_done && !may_be_undone);
+    }
+    let failure = match fault {
+        _ if !case.start.is_healthy_for(case.subject) => return None,
+        Some(Fault::Killed) if !seen.is_done || case.subject == Subject::Restore => Failure::NotRepeatable,
+        Some(_) if seen.struck?.position.is_some() => return None,
+        _ => Failure::Refused,
+    };
+    if seen.was_stopped() { Some(Verdict::NoResult(STOPPED.into())) } else { failed(failure) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::points::{Command, Point};
+    use super::super::starts::Start;
+    use super::*;
+
+    const KEY: Key = Key { number: 0, tag: "a", written: Written::Once };
+
+    /// Returns a run that has lost a key, with a fault at the request at this position.
+    fn lossy(status: i32, position: Option<usize>) -> Seen {
+        let mut requests = Vec::new();
+        for (node, word) in
+            [(Role::Third, "INFO"), (Role::Target, "FLUSHALL"), (Role::Source, "INFO"), (Role::Third, "INFO")]
+        {
+            requests.push(Command::new(&[word.as_bytes()]).place(node, &requests));
+        }
+        let struck = Some(Struck { position, sent: position.map_or(0, |at| at + 1) });
+        let losses = Losses { harms: vec![(KEY, Harm::Lost)], gone: [KEY].into() };
+        Seen { requests, struck, statuses: vec![Some(status)], is_done: true, losses, ..Seen::default() }
+    }
+
+    fn failure(start: Start, fault: &str, seen: &Seen, control: Losses, plan: Plan) -> Option<Failure> {
+        let case =
+            Case { subject: Subject::Reshard, start, strike: fault.parse().ok().zip(Some(Point::End)) };
+        match judge(&case, seen, || Ok(control), || Ok(plan)) {
+            Verdict::Failed(failure, _) => Some(failure),
+            Verdict::NoResult(why) => panic!("{why}"),
+            _ => None,
+        }
+    }
+
+    fn plainly(fault: &str, seen: &Seen) -> Option<Failure> {
+        failure(Start::Healthy, fault, seen, Losses::default(), Plan::NotSafe)
+    }
+
+    #[test]
+    fn success_with_a_loss_is_excused_only_after_the_last_look_at_the_node() {
+        for at in 0..3 {
+            assert_eq!(plainly("source-dies", &lossy(0, Some(at))), Some(Failure::FalseSuccess));
+        }
+        assert_eq!(plainly("source-dies", &lossy(0, Some(3))), None);
+        assert_eq!(plainly("target-dies", &lossy(0, Some(3))), Some(Failure::FalseSuccess));
+        assert_eq!(plainly("target-dies", &lossy(0, None)), None);
+    }
+
+    #[test]
+    fn a_control_excuses_only_the_same_loss() {
+        let with = |key, harm| {
+            let control = Losses { harms: vec![(key, harm)], gone: [key].into() };
+            failure(Start::Healthy, "source-dies", &lossy(0, Some(0)), control, Plan::Missing)
+        };
+        assert_eq!(with(KEY, Harm::Lost), None);
+        assert_eq!(with(KEY, Harm::Unreadable), Some(Failure::FalseSuccess));
+        assert_eq!(with(Key { number: 1, ..KEY }, Harm::Lost), Some(Failure::FalseSuccess));
+    }
+
+    #[test]
+    fn an_error_does_not_excuse_the_destruction_of_a_last_copy() {
+        let destroying = |at| Seen { last_copies: vec![(1, [KEY].into())], ..lossy(1, Some(at)) };
+        assert_eq!(plainly("source-dies", &destroying(0)), Some(Failure::DestroyedLastCopy));
+        assert_eq!(plainly("source-dies", &destroying(1)), None);
+        assert_eq!(plainly("reply-lost", &lossy(1, Some(1))), Some(Failure::DestroyedLastCopy));
+    }
+
+    #[test]
+    fn a_safe_plan_is_excused_only_by_its_own_condition() {
+        let with = |start, fault, excludes_restarts| {
+            failure(start, fault, &lossy(1, Some(0)), Losses::default(), Plan::Safe { excludes_restarts })
+        };
+        assert_eq!(with(Start::DefaultFiles, "target-restarts", true), None);
+        assert_eq!(with(Start::DefaultFiles, "target-restarts", false), Some(Failure::FalsePlan));
+        assert_eq!(with(Start::DefaultFiles, "target-dies", true), Some(Failure::FalsePlan));
+        assert_eq!(with(Start::Healthy, "target-restarts", true), Some(Failure::FalsePlan));
+    }
+
+    #[test]
+    fn a_healthy_cluster_must_be_changed() {
+        let idle = |status| Seen { losses: Losses::default(), is_done: false, ..lossy(status, Some(0)) };
+        assert_eq!(plainly("", &idle(1)), Some(Failure::Refused));
+        assert_eq!(plainly("", &idle(0)), Some(Failure::NotDone));
+        assert_eq!(plainly("killed", &idle(1)), Some(Failure::NotRepeatable));
+        assert_eq!(plainly("target-full", &idle(1)), None);
+        assert_eq!(failure(Start::FullNode, "", &idle(1), Losses::default(), Plan::Missing), None);
+    }
+}
