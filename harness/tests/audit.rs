@@ -88,7 +88,7 @@ fn play(nodes: &[Fake]) -> io::Result<String> {
             match line {
                 "CLUSTER NODES" => bulk(&view),
                 "CLUSTER INFO" => bulk("cluster_state:ok\r\n"),
-                "INFO" => bulk(node.info),
+                "INFO" | "INFO replication" => bulk(node.info),
                 "CLUSTER SLOTS" => "*0\r\n".into(),
                 "CONFIG GET cluster-node-timeout" => format!("*2\r\n{}{}", bulk("name"), bulk("15000")),
                 line if line.starts_with("CONFIG GET") => format!("*2\r\n{}{}", bulk("name"), bulk("10")),
@@ -276,7 +276,6 @@ fn a_refused_directive_is_unknown() -> io::Result<()> {
     const INFO: &str =
         "slotproof_version:0\r\nmaster_link_status:down\r\nmaster_link_down_since_seconds:9\r\n";
     let deny = |n: &mut Vec<Fake>| {
-        n[4].info = INFO;
         n[4].info = INFO;
         n[4].answers.push(("CONFIG GET cluster-replica-validity-factor", "-NOPERM no\r\n"));
     };

@@ -33,7 +33,7 @@ const DUMP_TIMEOUT: Duration = Duration::from_secs(60);
 /// When the directory has a backup already, a master does not give its data, or slots move. The
 /// directory has no file of this run then. Also when [`restore`](super::restore) cannot read a value,
 /// such as one of a module. The files stay then, because their own server can load them. They also
-/// stay if a master has restarted, or has fewer keys than a replica without a link.
+/// stay if a master has restarted, or seems to have lost keys that a replica still has.
 pub fn backup(console: &mut dyn Console, entry: &str, access: &Access, directory: &Path) -> io::Result<()> {
     let mut missed = Vec::new();
     let saved = Layout::at_rest(entry, access).and_then(|(mut survey, layout)| {

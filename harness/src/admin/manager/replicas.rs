@@ -1,11 +1,12 @@
 //! Finds what only replicas show: a last copy, a slot that is still open, and a login that fails.
 //! `check`, `fix`, `audit` and `backup` share these judgements and their words.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::io;
 
 use slotproof_model::NodeId;
 use slotproof_model::recipe::LastCopy;
+use slotproof_model::recipe::sighting::{is_ahead_of_master, last_copy, leader};
 
 use super::{AGREEMENT, Console, Member, Survey, counted, failed, not_explored, within};
 use crate::admin::observe::{Link, Reading, login_obstacle};
@@ -23,38 +24,40 @@ pub(crate) struct Survivor {
     pub(crate) text: String,
 }
 
-/// Returns the replicas that show keys, and that `del-node` would refuse to empty.
+/// Returns the replicas that show keys, and that `del-node` would refuse to empty. Shards with
+/// a replica that lacks its link are asked again, as a command asks them.
 pub(crate) fn survivors<'a>(
     survey: &Survey,
     reading: impl Fn(&NodeId) -> Option<&'a Reading>,
 ) -> Vec<Survivor> {
-    let holding = |member: &Member| {
-        let master = member.master.filter(|_| !member.is_master());
-        Some((member.id, reading(&member.id)?.holding(master, master.as_ref().and_then(&reading))))
+    let suspect = |member: &Member| {
+        let own = reading(&member.id)?;
+        // If only this tool does not reach the master, a takeover would lose its writes.
+        let is_linked =
+            reading(&member.master?).map_or(own.link() == Some(Link::Up), |master| own.is_linked_to(master));
+        (!is_linked && own.keys()? > 0).then_some(member.id)
     };
-    let holdings = BTreeMap::from_iter(survey.members.iter().filter_map(holding));
-    let signs = BTreeMap::from_iter(holdings.keys().filter_map(|id| LastCopy::lost_with(*id, &holdings)));
-    let survivor = |(replica, sign): (NodeId, LastCopy)| {
-        let keys = counted(holdings[&replica].keys?, "key");
-        let master = holdings[&replica].master?;
+    let suspects = Vec::from_iter(survey.members.iter().filter_map(suspect));
+    let nodes = survey.sight(&suspects);
+    let survivor = |replica: NodeId| {
+        let sign = last_copy(replica, &nodes)?;
+        let master = leader(replica, &nodes);
+        let name = survey.called(&master);
         let why = match sign {
-            // Only this tool does not reach the master. A takeover would lose its writes.
-            LastCopy::NoMaster if reading(&replica)?.link() == Some(Link::Up) => return None,
             LastCopy::NoMaster => "no master of its shard answers".into(),
-            // A master that refuses INFO shows neither its keys nor its stream.
-            _ if reading(&master)?.is_loading()? => {
-                format!("its master {} is loading its data", survey.called(&master))
-            }
+            _ if !is_ahead_of_master(replica, &nodes) => return None,
+            // A master that refuses INFO shows neither its keys nor its stream, and is no sign.
+            _ if reading(&master)?.is_loading()? => format!("its master {name} is loading its data"),
             _ => format!(
-                "its master {} has only {}, and may have restarted",
-                survey.called(&master),
-                holdings[&master].keys?
+                "its master {name} has {} and another history, as after a restart",
+                nodes.get(&master)?.holding.keys?
             ),
         };
+        let keys = counted(nodes[&replica].holding.keys?, "key");
         let text = format!("{} may hold the last copy of its {keys}: {why}", survey.called(&replica));
         Some(Survivor { replica, sign, text })
     };
-    signs.into_iter().filter(|(_, sign)| sign.forbids_removal()).filter_map(survivor).collect()
+    suspects.into_iter().filter_map(survivor).collect()
 }
 
 /// Returns why a replica certainly cannot log in at its master. Other checks report silent nodes.
