@@ -466,3 +466,12 @@ fn a_node_that_is_alone_is_not_advised_to_take_all_slots() -> io::Result<()> {
     }
     Ok(())
 }
+
+#[test]
+#[ignore = "needs Redis 8.8"]
+fn a_user_of_the_release_without_dump_still_moves_slots_by_a_job() -> io::Result<()> {
+    let cluster = cluster(&redis_8(), 4, &[])?;
+    cluster.live().try_for_each(|node| node.ask("ACL SETUSER default -dump").map(drop))?;
+    says(&tool_on(&cluster, RESHARD)?.success()?, &["needs +dump"]);
+    cluster.nodes[1].ask("GET {06S}").map(drop)
+}
