@@ -242,6 +242,43 @@ fn the_layers_of_the_planner_allow_no_circle() {
     }
 }
 
+/// Whether a source file sends INFO, or judges a field that `admin/observe` has an accessor for.
+fn reads_info_itself(source: &str) -> bool {
+    const FIELDS: [&str; 7] = [
+        "role",
+        "master_link_status",
+        "loading",
+        "aof_enabled",
+        "paused_actions",
+        "evicted_keys",
+        "slave_unapplied_write",
+    ];
+    let code: String = code(source).split_whitespace().collect();
+    code.contains("[\"INFO\"") || FIELDS.iter().any(|field| code.contains(&format!("(\"{field}\"")))
+}
+
+/// A second reader gives "linked" or "loading" a second meaning, and then commands disagree.
+#[test]
+fn the_tool_reads_info_through_one_module() {
+    const EXCEPTIONS: [&str; 6] = [
+        // It counts keys inside a transaction.
+        "admin/manager/hidden.rs",
+        // It asks whether the server is a node of a cluster at all.
+        "admin/manager/newcomer.rs",
+        // These need the raw reply: each replica's offset, a refusal, a new connection, each database.
+        "admin/reshard/confirm.rs",
+        "admin/reshard/guard/mod.rs",
+        "admin/reshard/peer.rs",
+        "admin/reshard/scan.rs",
+    ];
+    assert!(reads_info_itself("node.says(\n\"loading\", \"1\")"));
+    let source = Crate::read("harness");
+    let readers =
+        source.files.iter().filter(|file| reads_info_itself(&file.text)).map(|file| file.name.as_str());
+    let outside = readers.filter(|name| name.starts_with("admin/") && !name.starts_with("admin/observe/"));
+    assert_eq!(BTreeSet::from_iter(outside), EXCEPTIONS.into(), "use observe::Reading");
+}
+
 /// Returns the words of a source file that a pure function has no use for.
 fn impure(source: &str) -> Vec<String> {
     const WORDS: [&str; 8] =

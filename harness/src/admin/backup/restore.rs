@@ -11,9 +11,9 @@ use super::contents::Contents;
 use super::layout::Layout;
 use super::target::{Master, Target};
 use super::write::{for_drafts, write};
-use crate::admin::manager::info::Info;
 use crate::admin::manager::shell::quote;
 use crate::admin::manager::{Console, Survey, counted, failed};
+use crate::admin::observe::Reading;
 use crate::admin::operate::{change, synchronise};
 use crate::admin::reshard::{Access, Peer};
 
@@ -152,5 +152,5 @@ fn fill(
 
 /// Returns how many keys each master has evicted.
 fn evictions(target: &mut Target) -> io::Result<Vec<Option<u64>>> {
-    target.masters.iter_mut().map(|master| Ok(Info::read(&mut master.peer)?.number("evicted_keys"))).collect()
+    target.masters.iter_mut().map(|master| Ok(Reading::of_info(&mut master.peer)?.evicted_keys())).collect()
 }

@@ -12,9 +12,9 @@ use slotproof_model::recipe::membership::Step;
 use slotproof_model::shard::ReplicaData;
 use slotproof_model::{Flags, NodeId, SlotSet};
 
-use super::info::Info;
 use super::survey::{Member, Survey, set_of};
 use super::{Way, counted, failed};
+use crate::admin::observe::Reading;
 
 /// The greatest number of nodes in a chain of replicas. The rest of a longer chain is not read.
 const LONGEST: usize = 16;
@@ -131,16 +131,17 @@ pub(crate) fn promotions(survey: &mut Survey, shards: &[Vec<NodeId>]) -> io::Res
 fn newest(survey: &mut Survey, replicas: &[NodeId]) -> io::Result<NodeId> {
     let mut told = Vec::with_capacity(replicas.len());
     for id in replicas {
-        let info = Info::read(survey.peer(id)?)?;
-        if info.field("slave_repl_offset").is_none_or(|offset| offset.parse::<u64>().is_err()) {
+        let info = Reading::of_info(survey.peer(id)?)?;
+        if info.number("slave_repl_offset").is_none() {
             let name = survey.called(id);
             return Err(failed(format!("{name} does not tell how new its data is, so no master is chosen")));
         }
         told.push((*id, info));
     }
     // DBSIZE of a replica of Redis 8.4 leaves out the slots that its master does not own, so INFO counts.
-    let copies =
-        told.iter().map(|(id, info)| (*id, info.keys(), ReplicaData::from_fields(|name| info.field(name))));
+    let copies = told
+        .iter()
+        .map(|(id, info)| (*id, info.keys_so_far(), ReplicaData::from_fields(|name| info.field(name))));
     ReplicaData::newest(copies).ok_or_else(|| failed("no replica answers"))
 }
 

@@ -8,10 +8,10 @@ use std::io;
 use slotproof_model::NodeId;
 use slotproof_model::recipe::{Exclusion, Readmission};
 
-use super::info::Info;
 use super::shell::quote;
 use super::survey::Survey;
 use super::{Console, JOINING, accepted, failed, not_explored, within};
+use crate::admin::observe::Reading;
 use crate::admin::reshard::{Access, Peer};
 
 /// The directive that makes a node ask its peers before it joins.
@@ -31,7 +31,7 @@ pub(crate) struct Outsider {
 impl Outsider {
     /// Asks a node that has refused CLUSTER NODES whether it stays out.
     pub(super) fn ask(peer: &mut Peer) -> Option<Self> {
-        let info = Info::read(peer).ok()?;
+        let info = Reading::of_info(peer).ok()?;
         let cause = match info.field("cluster_stays_out")? {
             "old-backup" => Exclusion::OldBackup,
             "old-config" => Exclusion::OldConfig,
@@ -132,7 +132,7 @@ pub(crate) fn let_in(console: &mut dyn Console, entry: &str, access: &Access, ye
 pub(crate) fn no_unused_backup(survey: &mut Survey) -> io::Result<()> {
     let mut list = String::new();
     for member in &mut survey.members {
-        let info = Info::read(&mut member.peer).unwrap_or_default();
+        let info = Reading::of_info(&mut member.peer).unwrap_or_default();
         let text = info.sentence("cluster_unused_backup");
         list.extend(text.map(|text| format!("\n    - {} says: \"{text}\".", member.address())));
     }

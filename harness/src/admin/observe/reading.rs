@@ -67,6 +67,13 @@ impl Reading {
         self.field(name)?.parse().ok()
     }
 
+    /// Returns a field that is a sentence of the node, in a form that can be printed within a line.
+    pub(crate) fn sentence(&self, name: &str) -> Option<String> {
+        const MAX_CHARS: usize = 600;
+        let text = self.field(name)?.trim_end_matches('.');
+        Some(text.chars().take(MAX_CHARS).map(|c| if c.is_control() { '?' } else { c }).collect())
+    }
+
     /// Whether a field is known to have this value.
     pub(crate) fn says(&self, name: &str, value: &str) -> bool {
         self.field(name) == Some(value)
@@ -107,6 +114,12 @@ impl Reading {
     pub(crate) fn keys(&self) -> Option<usize> {
         let info = self.info.as_ref().ok()?;
         (!self.is_loading()?).then(|| info.keys_of_all_databases())
+    }
+
+    /// Counts the keys that are in database 0 so far. Use it for progress, and never as proof that a
+    /// node is empty: it is also 0 if the node does not tell.
+    pub(crate) fn keys_so_far(&self) -> usize {
+        self.info.as_ref().map_or(0, Info::keys)
     }
 
     /// Whether it says that the cluster is up.

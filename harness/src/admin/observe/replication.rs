@@ -62,7 +62,7 @@ impl Reading {
 
     /// Returns the write of its master that a Slotproof replica could not apply.
     pub(crate) fn unapplied_write(&self) -> Option<String> {
-        self.info.as_ref().ok()?.sentence("slave_unapplied_write").filter(|write| !write.is_empty())
+        self.sentence("slave_unapplied_write").filter(|write| !write.is_empty())
     }
 
     /// Returns what decides whether the node may have a last copy. `master` is the node that it

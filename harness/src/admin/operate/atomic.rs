@@ -17,10 +17,10 @@ use super::gate::Gate;
 use super::kept::with_doubts;
 use super::owners::{Place, Transfer};
 use super::watch::{Cause, Watch};
-use crate::admin::manager::info::Info;
 use crate::admin::manager::jobs::{self, Job, MAX_ATTEMPTS, Phase, called, shown};
 use crate::admin::manager::shell::quote;
 use crate::admin::manager::{AGREEMENT, Console, Progress, Survey, counted, failed, set_of, within};
+use crate::admin::observe::Reading;
 use crate::admin::reshard::Move;
 use crate::admin::resp::Value;
 
@@ -249,7 +249,7 @@ impl<'a> Migration<'a> {
 
     fn count(&mut self, watch: &mut Watch) -> io::Result<()> {
         watch.keys = sum(self.survey, &watch.from, &watch.slots)?;
-        watch.keys_at_target = Info::read(self.survey.peer(&watch.to)?)?.keys();
+        watch.keys_at_target = Reading::of_info(self.survey.peer(&watch.to)?)?.keys_so_far();
         Ok(())
     }
 

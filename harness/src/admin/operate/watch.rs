@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 use slotproof_model::recipe::Atomic;
 use slotproof_model::{NodeId, SlotSet};
 
-use crate::admin::manager::info::Info;
 use crate::admin::manager::jobs::{self, Cancel, MAX_ATTEMPTS, Phase, Record};
 use crate::admin::manager::shell::quote;
 use crate::admin::manager::{Console, JobProgress, Survey, failed};
@@ -231,7 +230,7 @@ impl Watch {
     fn copied(&self, survey: &mut Survey) -> io::Result<usize> {
         let target = survey.peer(&self.to)?;
         if self.atomic == Atomic::Redis {
-            return Ok(Info::read(target)?.keys().saturating_sub(self.keys_at_target));
+            return Ok(Reading::of_info(target)?.keys_so_far().saturating_sub(self.keys_at_target));
         }
         Ok(target.keys_in_each(&self.slots)?.into_values().fold(0, usize::saturating_add))
     }

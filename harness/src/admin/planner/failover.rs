@@ -11,13 +11,13 @@ use super::cluster::Cluster;
 use super::crashes::{Combination, Crash, End, combinations};
 use super::draft::{Draft, Key, replacement_options};
 use super::harmful;
-use super::snapshot::{Node, UNAPPLIED};
+use super::snapshot::Node;
 use super::trial::Trial;
 use super::{Faults, Part, Way};
 use crate::admin::manager::candidate::{Start, too_few_votes};
 use crate::admin::manager::{self, Survey};
+use crate::admin::observe::{Link, Reading};
 use crate::admin::reshard::short;
-use crate::admin::resp::info_field;
 
 /// A replica that shall replace its master.
 #[derive(Clone, Debug)]
@@ -64,23 +64,24 @@ impl Successor {
         let is_suspected =
             replica.view.iter().any(|seen| seen.id == id && seen.flags.any(Flags::PFAIL.with(Flags::FAIL)));
         let replica = replica.id;
-        let info = match survey.is_saved() {
-            true => String::new(),
-            false => survey.peer(&replica)?.text(&["INFO", "replication"])?,
+        let reading = match survey.is_saved() {
+            true => Reading::default(),
+            false => survey
+                .peer(&replica)
+                .and_then(|peer| Reading::take_sections(peer, &["replication"])?.required(peer))?,
         };
-        let field = |name: &str| info_field(&info, name);
-        if let Some(write) = field(UNAPPLIED).filter(|write| !write.is_empty()) {
+        if let Some(write) = reading.unapplied_write() {
             return Err(io::Error::other(format!(
                 "{entry} cannot be promoted: it could not apply a write of its master ({}), and lacks that write",
-                short(write)
+                short(&write)
             )));
         }
-        let is_linked = field("master_link_status") == Some("up") || survey.is_saved() && !is_suspected;
+        let is_linked = reading.link() == Some(Link::Up) || survey.is_saved() && !is_suspected;
         let master = survey.member(&id);
         let votes = survey.member(&replica).and_then(|it| too_few_votes(survey, it, Start::Command));
         let votes = votes.map(|why| format!("{why}. --takeover needs no votes"));
         let obstacle = match how {
-            _ if field("master_link_down_since_seconds") == Some("-1") => {
+            _ if reading.unlinked_seconds() == Some(u64::MAX) => {
                 Some("it has not reached its master since its start, so it may lack all keys")
             }
             manager::Way::Agreed if master.is_none() => {

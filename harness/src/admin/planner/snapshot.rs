@@ -12,9 +12,6 @@ use crate::admin::manager::parallel::side_by_side;
 use crate::admin::manager::{Member, SavedViews, Seen, Survey};
 use crate::admin::observe::{Policy, Reading};
 
-/// The field of INFO in which a Slotproof replica names a write of its master that it could not apply.
-pub(super) const UNAPPLIED: &str = "slave_unapplied_write";
-
 /// A node, according to itself.
 #[derive(Clone, Debug)]
 pub struct Node {

@@ -10,10 +10,10 @@ use slotproof_model::recipe::{Settlement, Stage, Step};
 use super::confirm::is_unconfirmed;
 use super::follow::unknown;
 use super::gather::settle;
-use super::info::Info;
 use super::keys::MAX_SAME;
 use super::waits::{or_stopped, tell};
 use super::{Gathered, Keep, Move, MoveStep, Observer, Operator, short};
+use crate::admin::observe::Reading;
 use crate::admin::resp::Value;
 
 /// The timeout of a MIGRATE that is expected to fail, in milliseconds. Its sender answers no client
@@ -176,7 +176,7 @@ impl Operator {
         // The copy may be the only one in a moment, so a replica of the owner must have it. WAIT makes
         // the replicas report their offsets at once.
         let owner = self.master(&it.to)?;
-        if Info::read(owner)?.field("connected_slaves").is_some_and(|replicas| replicas != "0") {
+        if Reading::of_info(owner)?.field("connected_slaves").is_some_and(|replicas| replicas != "0") {
             owner.call(&["WAIT", "1", "1000"])?;
         }
         self.replicated.remove(&it.to);

@@ -9,7 +9,7 @@ use std::io;
 use slotproof_model::Saved;
 
 use super::Peer;
-use super::info::Info;
+use crate::admin::observe::Reading;
 
 /// Whether the masters of a node lead into a circle, in its own view.
 fn leads_into_circle(view: &Saved) -> bool {
@@ -21,7 +21,8 @@ impl Peer {
     /// Notes from the node's view whether it may be asked about its keys. A node in a circle that refuses
     /// INFO may be such a server, so that is an error.
     pub(super) fn note_circle(&mut self, view: &Saved) -> io::Result<()> {
-        self.shows_no_keys = leads_into_circle(view) && Info::read(self)?.hides_keys();
+        self.shows_no_keys =
+            leads_into_circle(view) && Reading::of_info(self)?.info.is_ok_and(|info| info.hides_keys());
         Ok(())
     }
 

@@ -18,14 +18,6 @@ pub(crate) type Told<T> = Result<T, String>;
 pub(crate) struct Info(BTreeMap<String, String>);
 
 impl Info {
-    /// Sends INFO.
-    ///
-    /// # Errors
-    /// When the connection fails, or the node refuses.
-    pub(crate) fn read(peer: &mut Peer) -> io::Result<Self> {
-        Self::ask(peer, &["INFO"])?.map_err(|why| io::Error::other(format!("{}: {why}", peer.address())))
-    }
-
     /// Sends a request whose reply consists of fields.
     ///
     /// # Errors
@@ -67,13 +59,6 @@ impl Info {
             let count = |key| line.split(',').find_map(|it| it.strip_prefix(key)).unwrap_or("0");
             name.strip_prefix("cmdstat_").filter(|_| count("calls=") != count("failed_calls="))
         })
-    }
-
-    /// Returns a field that is a sentence of the node, in a form that can be printed within a line.
-    pub(crate) fn sentence(&self, name: &str) -> Option<String> {
-        const MAX_CHARS: usize = 600;
-        let text = self.field(name)?.trim_end_matches('.');
-        Some(text.chars().take(MAX_CHARS).map(|c| if c.is_control() { '?' } else { c }).collect())
     }
 
     /// Returns the number of all keys in database 0. A node without keys has no line for it.

@@ -9,10 +9,10 @@ use slotproof_model::{Flags, NodeId, SavedNode, Slot};
 
 use super::confirm::TARGET_REPLIED;
 use super::follow::{slots_of, unknown};
-use super::info::Info;
 use super::peer::error_reply;
 use super::waits::{is_stop, pause, tell};
 use super::{Move, MoveStep, Observer, Operator, Peer};
+use crate::admin::observe::Reading;
 use crate::admin::resp::Value;
 
 /// How long the other master of a move may take to learn of a new master, and the pause between two
@@ -313,7 +313,7 @@ fn is_sign_of_replacement(reply: &str) -> bool {
 /// Whether a node loads its data. A node tests the rights first, so a refused PING says nothing.
 fn is_loading(node: &mut Peer) -> io::Result<bool> {
     Ok(match node.call(&["PING"])? {
-        reply if reply.is_denied() => Info::read(node)?.field("loading") == Some("1"),
+        reply if reply.is_denied() => Reading::of_info(node)?.is_loading() == Some(true),
         reply => matches!(reply, Value::Error(e) if e.starts_with("LOADING")),
     })
 }

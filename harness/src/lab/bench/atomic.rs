@@ -190,7 +190,7 @@ fn measure(program: &Program, plan: &Plan, is_replicated: bool) -> io::Result<(A
     });
     let run = run?;
     written?;
-    let arrived = Info::read(&mut job.peers[1])?.keys() as u64;
+    let arrived = Info::ask(&mut job.peers[1], &["INFO"])?.map_err(io::Error::other)?.keys() as u64;
     if arrived != plan.keys + 1 {
         return Err(io::Error::other(format!("{arrived} of {} keys have arrived", plan.keys + 1)));
     }

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use slotproof_model::recipe::is_replicated;
 use slotproof_model::{Flags, NodeId, Saved, SavedNode, Slot};
 
+use crate::admin::observe::Reading;
 use crate::admin::reshard::confirm::Retries;
-use crate::admin::reshard::info::Info;
 use crate::admin::reshard::waits::pause;
 use crate::admin::reshard::{Move, Observer, Operator, Peer};
 
@@ -27,8 +27,8 @@ pub(super) struct Position {
 
 impl Position {
     pub(super) fn read(node: &mut Peer) -> io::Result<Self> {
-        let info = Info::ask(node, &["INFO", "replication"])?.map_err(|why| node.wrong("INFO", &why))?;
-        let is_master = info.field("role") == Some("master");
+        let info = Reading::take_sections(node, &["replication"])?.required(node)?;
+        let is_master = info.is_master() == Some(true);
         let offset = info.number(if is_master { "master_repl_offset" } else { "slave_repl_offset" });
         let (history, offset) = info
             .field("master_replid")
