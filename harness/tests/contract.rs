@@ -3,8 +3,8 @@
 
 use std::{fmt, io};
 
-use slotproof::admin::manager::{Console, PlanFirst, Progress, Way, is_doubt};
-use slotproof::admin::operate::{MigrationOptions, del_node, failover, move_slots};
+use slotproof::admin::manager::{Console, PlanFirst, Progress, Rebalance, Way, is_doubt};
+use slotproof::admin::operate::{MigrationOptions, del_node, failover, move_slots, rebalance};
 use slotproof::admin::reshard::Access;
 use slotproof::admin::resp::Value;
 use slotproof::lab::cluster::{Cluster, Node, Program, wait_for};
@@ -130,15 +130,21 @@ fn a_command_audits_the_state_that_it_would_make() -> io::Result<()> {
 #[test]
 #[ignore = "needs Valkey 9.1"]
 fn the_replica_of_a_restarted_master_is_spared_and_can_take_over() -> io::Result<()> {
-    let (mut cluster, [_, entry, third, replica]) = with_replica(&valkey())?;
+    let (mut cluster, [_, entry, _, replica]) = with_replica(&valkey())?;
     let restart = || {
         cluster.nodes[0].set("repl-diskless-sync-delay", "3600")?;
         cluster.nodes[0].kill();
         cluster.nodes[0].restart()?;
         cluster.wait_settled()
     };
-    let error = move_slot(&mut At("Do you want to proceed", Some(restart)), 1, &third).unwrap_err();
-    assert!(is_doubt(&error) && error.to_string().contains("has restarted. The slot 0 may lack"), "{error}");
+    let wanted = Rebalance { weights: Vec::new(), use_empty_masters: false, threshold: 1e9, simulate: false };
+    let mut console = At("No rebalancing needed", Some(restart));
+    let error =
+        rebalance(&mut console, &entry, &Access::default(), &wanted, &Default::default()).unwrap_err();
+    assert!(
+        is_doubt(&error) && error.to_string().contains("has restarted. The 1 slot [0] may lack"),
+        "{error}"
+    );
     refused(&["del-node", &entry, &replica], "may have the only copy");
     refused(&["failover", &replica], "may have the only copy");
     refused(&["reshard", &entry, "--ranges", "0", "--to", &entry, "--no-plan"], "may have the only copy");

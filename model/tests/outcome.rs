@@ -56,6 +56,12 @@ const RESTART: Event = |it| {
     UNLINKED(it);
 };
 const EMPTY: Event = |it| at(it, A).holding.keys = Some(0);
+const DELETION: Event = |it| at(it, A).holding.keys = Some(4);
+const OLD_MASTER: Event = |it| {
+    at(it, A).uptime_s = Some(3600);
+    at(it, R).unlinked_s = Some(3);
+    UNLINKED(it);
+};
 const DURABLE: Event = |it| at(it, A).is_durable = true;
 const SILENT: Event = |it| drop(it.remove(&id(A)));
 const FORK: Event = |it| at(it, A).fork = Some(("a".into(), 101));
@@ -147,7 +153,11 @@ fn a_repair_leaves_no_keys_at_the_replica_of_a_dead_master() {
 
 #[test]
 fn a_possible_last_copy_is_neither_emptied_nor_awaited() {
-    let cases: [(&[Event], _, _); 10] = [
+    let cases: [(&[Event], _, _); 14] = [
+        (&[NEW_STREAM, OLD_MASTER], Some(LastCopy::OtherHistory), false),
+        (&[NEW_STREAM, OLD_MASTER, DELETION], Some(LastCopy::FewerKeys), false),
+        (&[NEW_STREAM, OLD_MASTER, EMPTY], Some(LastCopy::FewerKeys), true),
+        (&[RESTART, DELETION], Some(LastCopy::FewerKeys), true),
         (&[], None, false),
         (&[UNLINKED], None, false),
         (&[SILENT], Some(LastCopy::NoMaster), false),

@@ -6,6 +6,9 @@ use std::sync::Arc;
 use super::{Holding, LastCopy};
 use crate::{NodeId, SLOTS, SlotSet};
 
+/// The default `repl-timeout`. A replica may take this long to notice that its master has crashed.
+const LINK_TIMEOUT_S: u64 = 60;
+
 /// What a node says about its role and its data. `None` stands for a fact that it does not tell.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
@@ -20,6 +23,10 @@ pub struct Sighting {
     pub view: BTreeMap<NodeId, Arc<SlotSet>>,
     /// The name of its process, which each restart changes.
     pub run_id: Option<String>,
+    /// The age of that process.
+    pub uptime_s: Option<u64>,
+    /// For how long a replica has had no link, if it has had one before.
+    pub unlinked_s: Option<u64>,
     /// The stream that its own continues, and the first offset that the two do not share. A full
     /// synchronisation clears it.
     pub fork: Option<(String, u64)>,
@@ -42,6 +49,8 @@ impl Default for Sighting {
             open: SlotSet::new(SLOTS),
             view: BTreeMap::new(),
             run_id: None,
+            uptime_s: None,
+            unlinked_s: None,
             fork: None,
             vote_requests: 0,
             was_never_linked: false,
@@ -113,5 +122,19 @@ pub fn is_ahead_of_master(replica: NodeId, nodes: &Sightings) -> bool {
 /// Whether a replica has another history only because it has restarted or come from another shard,
 /// as in a rolling update or after its last slot has moved. A command may wait for its link.
 pub fn awaits_first_copy(replica: NodeId, nodes: &Sightings) -> bool {
-    last_copy(replica, nodes) == Some(LastCopy::OtherHistory) && nodes[&replica].was_never_linked
+    let (Some(own), Some(master)) = (nodes.get(&replica), nodes.get(&leader(replica, nodes))) else {
+        return false;
+    };
+    // A master that ran before the link ended has not lost the replica's writes in a restart.
+    let alone_s = if own.was_never_linked { own.uptime_s } else { own.unlinked_s };
+    let lead_s = master.uptime_s.zip(alone_s).map_or(0, |(uptime, alone)| uptime.saturating_sub(alone));
+    match last_copy(replica, nodes) {
+        // Both times are rounded to seconds.
+        Some(LastCopy::OtherHistory) => own.was_never_linked || lead_s > 1,
+        // Clients may have deleted some keys meanwhile, but hardly most of them.
+        Some(LastCopy::FewerKeys) => {
+            lead_s > LINK_TIMEOUT_S && master.holding.keys > own.holding.keys.map(|keys| keys / 2)
+        }
+        _ => false,
+    }
 }

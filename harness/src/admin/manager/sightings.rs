@@ -51,6 +51,8 @@ pub(crate) fn describe(member: &Member, reading: &Reading, master: Option<&Readi
     it.open = set_of(member.migrating.keys().chain(member.importing.keys()).copied());
     it.view = member.view.iter().map(|seen| (seen.id, Arc::clone(&seen.slots))).collect();
     it.run_id = reading.field("run_id").map(String::from);
+    it.uptime_s = reading.number("uptime_in_seconds");
+    it.unlinked_s = reading.unlinked_seconds().filter(|seconds| *seconds != u64::MAX);
     it.fork = reading.field("master_replid2").map(String::from).zip(reading.number("second_repl_offset"));
     it.vote_requests = reading.number(old_votes::REQUESTS).unwrap_or(0);
     it.was_never_linked = reading.unlinked_seconds() == Some(u64::MAX);
