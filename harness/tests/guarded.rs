@@ -145,7 +145,7 @@ fn a_batch_outlives_its_target() -> io::Result<()> {
             stage.0.wait("the restored batch", |_| Ok(stage.journals() == 0))?;
             stage.0.nodes[TARGET].restart()?;
         }
-        assert!(mover.0.wait()?.success());
+        assert_eq!(mover.0.wait()?.code(), Some(3), "the target may have lost writes of clients");
         stage.has_all_keys(REPLICA)
     })
 }
