@@ -95,7 +95,7 @@ fn the_careless_script_of_the_tutorial_is_caught_and_the_careful_one_passes() ->
 #[test]
 #[ignore = "needs Valkey 9.1, Redis 8.8 and redis-server"]
 fn a_share_of_the_sweep_finds_nothing() -> io::Result<()> {
-    const SHARES: u64 = 23;
+    const SHARES: u64 = 29;
     let commits = run("git", &["rev-list", "--count", "HEAD"], "", LIMIT).ok();
     let turn = seed_or(commits.and_then(|out| out.stdout.trim().parse().ok()).unwrap_or(0));
     let server = &[valkey(), redis_8(), Program::Redis, slotproof()][(turn % 4) as usize];

@@ -18,6 +18,8 @@ pub(super) struct Seen {
     /// The exit status of each program that no fault has killed, unless it reached the time limit.
     pub(super) statuses: Vec<Option<i32>>,
     pub(super) last_line: String,
+    /// Whether the machine has kept the run waiting.
+    pub(super) was_slow: bool,
     /// The position of each request that can delete keys, and the keys that only its node had then.
     pub(super) last_copies: Vec<(usize, BTreeSet<Key>)>,
     /// Whether the program ran until a restarted master could overwrite its replica.

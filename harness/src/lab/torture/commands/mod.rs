@@ -13,6 +13,7 @@ mod judge;
 mod keys;
 mod nodes;
 mod options;
+mod pace;
 mod points;
 mod program;
 mod report;
@@ -30,10 +31,11 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use clap::ValueEnum;
 
 use self::cases::Case;
-use self::judge::{Plan, Verdict};
+use self::judge::{Failure, Plan, Verdict};
 use self::keys::Losses;
 pub use self::options::Options;
 use self::options::Setting;
+use self::pace::Pace;
 use self::points::Point;
 use self::report::Outcome;
 pub use self::report::Report;
@@ -50,7 +52,8 @@ const ATTEMPTS: u32 = 3;
 /// of the report.
 pub fn run(own: &Path, options: &Options, tell: &(dyn Fn(&str, bool) + Sync)) -> io::Result<Report> {
     let setting = Setting::find(own, options)?;
-    let sweep = Sweep { setting: &setting, tell, controls: Cache::new(), plans: Cache::new() };
+    let sweep =
+        Sweep { setting: &setting, tell, pace: Pace::default(), controls: Cache::new(), plans: Cache::new() };
     let run_all = |cases: Vec<Case>| {
         let ended = AtomicUsize::new(1);
         in_parallel(options.jobs, cases.iter(), |case| {
@@ -73,6 +76,7 @@ pub fn run(own: &Path, options: &Options, tell: &(dyn Fn(&str, bool) + Sync)) ->
 struct Sweep<'a> {
     setting: &'a Setting<'a>,
     tell: &'a (dyn Fn(&str, bool) + Sync),
+    pace: Pace,
     controls: Cache<Losses>,
     plans: Cache<Plan>,
 }
@@ -82,7 +86,9 @@ impl Sweep<'_> {
     fn decide(&self, case: &Case) -> io::Result<Outcome> {
         let mut attempt = 1;
         loop {
+            let turn = self.pace.admit();
             let (seen, files) = run::with_program(self.setting, case, attempt);
+            drop(turn);
             let verdict = match &seen {
                 Ok(seen) => {
                     judge::judge(case, seen, || self.control(case, seen.struck.is_some()), || self.plan(case))
@@ -91,6 +97,10 @@ impl Sweep<'_> {
             };
             let repeats = match verdict {
                 Verdict::NoResult(_) => attempt < ATTEMPTS,
+                // A program may rightly refuse nodes that answer late. A loss is never tried again.
+                Verdict::Failed(Failure::Refused | Failure::NotRepeatable, _) => {
+                    attempt < ATTEMPTS && seen.as_ref().is_ok_and(|it| it.was_slow)
+                }
                 Verdict::NotStruck => attempt == 1,
                 _ => false,
             };

@@ -53,7 +53,7 @@ pub struct Options {
     /// Divide the runs into N shares, and run share K, from 1.
     #[arg(long, value_name = "K/N", default_value = "1/1", value_parser = parse_share)]
     pub(super) share: (u64, u64),
-    /// Number of runs at the same time. A run mostly waits, so a core can serve about 16.
+    /// Greatest number of runs at the same time. Fewer begin while the machine is busy.
     #[arg(long, value_name = "N", default_value_t = 16, value_parser = value_parser!(u8).range(1..))]
     pub(super) jobs: u8,
     /// The node timeout of the clusters, in milliseconds.

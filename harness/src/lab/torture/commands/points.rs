@@ -3,8 +3,10 @@
 //! The order in which a program visits nodes varies with their ids, and the number of its reads
 //! with time. So a point is not a position among all requests.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
+use std::sync::LazyLock;
 
 use clap::ValueEnum;
 
@@ -96,7 +98,8 @@ impl fmt::Display for Request {
 pub(super) struct Command {
     /// Such as `migrate` or `cluster-setslot-node`.
     pub(super) name: String,
-    /// Programs test their permissions with a payload that is too short for its checksum.
+    /// Programs test their permissions with requests that must fail: these lack arguments, or have
+    /// a payload that is too short for its checksum.
     is_probe: bool,
     pub(super) text: String,
 }
@@ -117,14 +120,16 @@ impl Command {
             _ => {}
         }
         let more = (words.len() > 6).then(|| "...".to_string());
-        let payload = match name.as_str() {
-            "restore" => words.get(3),
-            "function-restore" => words.get(2),
-            _ => None,
+        let is_short = |at: usize| words.get(at).is_none_or(|payload| payload.len() < 10);
+        let is_probe = match name.as_str() {
+            "restore" => is_short(3),
+            "function-restore" => is_short(2),
+            "cluster-migrateslots" | "cluster-migration-import" => words.len() < 5,
+            _ => false,
         };
         Self {
             name,
-            is_probe: payload.is_some_and(|it| it.len() < 10),
+            is_probe,
             text: (0..words.len().min(6)).map(word).chain(more).collect::<Vec<_>>().join(" "),
         }
     }
@@ -138,8 +143,9 @@ impl Command {
     }
 
     pub(super) fn changes(&self) -> bool {
+        static READS: LazyLock<BTreeSet<&str>> = LazyLock::new(|| READING.split(' ').collect());
         let family = self.name.split('-').next().unwrap_or_default();
-        !self.is_probe && !is_among(READING, &self.name) && !is_among(READING, family)
+        !self.is_probe && !READS.contains(self.name.as_str()) && !READS.contains(family)
     }
 
     /// Gives the request its point, after the `earlier` ones of the program.

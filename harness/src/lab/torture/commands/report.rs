@@ -247,7 +247,9 @@ fn remarks(setting: &Setting<'_>, outcomes: &[Outcome]) -> Vec<String> {
             _ => None,
         };
         let stopped = outcome.was_stopped.then(|| "Stopped at the time limit".into());
-        let repeated = (outcome.attempts > 1).then(|| "Begun again, for lack of a result or a strike".into());
+        let repeated = (outcome.attempts > 1).then(|| {
+            "Begun again, for lack of a result or a strike, or after a refusal on a busy machine".into()
+        });
         for remark in [of_verdict, stopped, repeated].into_iter().flatten() {
             *counts.entry(remark).or_default() += 1;
         }

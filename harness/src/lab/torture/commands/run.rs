@@ -145,6 +145,7 @@ impl Run<'_> {
         loop {
             let asked = Instant::now();
             let held = requests.recv_timeout(TICK);
+            self.seen.was_slow |= asked.elapsed() > 2 * TICK;
             if asked.elapsed() > self.setting.node_timeout() / 2 {
                 return Err(io::Error::other("the machine has stalled for half a node timeout"));
             }
@@ -179,7 +180,9 @@ impl Run<'_> {
         self.seen.requests = self.nodes.tap.finish();
         let output = std::fs::read(self.nodes.cluster.dir().join(LOG))?;
         let output = String::from_utf8_lossy(&output);
-        let last = output.lines().rfind(|line| !line.is_empty() && !line.starts_with(['#', '$']));
+        // The tool prints advice after its error.
+        let error = output.lines().rfind(|line| line.starts_with("slotproof:"));
+        let last = error.or(output.lines().rfind(|line| !line.is_empty() && !line.starts_with(['#', '$'])));
         self.seen.last_line = last.unwrap_or_default().chars().take(400).collect();
         self.note(&format!("Exit statuses after {:.1?}: {:?}", begun.elapsed(), self.seen.statuses))
     }
