@@ -115,6 +115,8 @@ impl Command {
             name = format!("{name}-{}", word(1).to_ascii_lowercase());
         }
         match name.as_str() {
+            // Trials with COPY vary in number, and must not shift the points of the move.
+            "migrate" if words.iter().skip(6).any(|it| it.eq_ignore_ascii_case(b"copy")) => name += "-copy",
             "cluster-setslot" => name = format!("{name}-{}", word(3).to_ascii_lowercase()),
             "cluster-migration" => name = format!("{name}-{}", word(2).to_ascii_lowercase()),
             _ => {}

@@ -310,7 +310,11 @@ fn damage(nodes: &mut Nodes, start: Start) -> io::Result<()> {
             nodes.revive(Source)?;
             wait("the restarted master", || {
                 Ok(nodes.node(Source).info("cluster_state")? == "ok" && nodes.is_at_rest()?)
-            })
+            })?;
+            // With more keys than its replica, the master does not look empty.
+            let mut client = nodes.client()?;
+            (0..30)
+                .try_for_each(|n| client.call(b"b", &["SET", &format!("{{b}}new{n}"), ""]).done().map(drop))
         }
         Start::ForgottenMaster => {
             let others: Vec<_> = nodes.roles().filter(|it| !matches!(it, Target | TargetReplica)).collect();
