@@ -315,7 +315,7 @@ fn the_move_goes_on_with_the_replica_of_a_master_that_ends() -> io::Result<()> {
             }
             it.cluster.nodes[3].ask("CLUSTER FAILOVER FORCE")?;
             let (status, said) = running.end()?;
-            assert_eq!(status, Some(0), "{said}");
+            assert_eq!(status, Some(3), "{said}");
             assert_eq!(
                 it.cluster.nodes[if ends == 0 { 1 } else { 3 }].ask("DBSIZE")?,
                 Value::Int(it.keys as i64)

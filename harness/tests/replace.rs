@@ -262,7 +262,7 @@ fn the_old_master_stays_until_the_new_one_has_its_keys_in_its_file() -> io::Resu
     follow(new, old)?;
     refused(&[&words[..], &["1s"]].concat(), "has not rewritten its append-only file");
     assert_eq!(master_of(&cluster, NEW)?, old.id()?);
-    done(&["failover", &to])?;
+    new.fail_over()?;
     refused(&[&words[..], &["1s"]].concat(), "has not rewritten its append-only file");
     assert_eq!(old.view()?.len(), 5);
     // A rewrite keeps the delay with which it has begun.

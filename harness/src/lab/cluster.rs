@@ -484,6 +484,21 @@ impl Node {
         self.restart()
     }
 
+    /// Lets this replica replace its master by CLUSTER FAILOVER, without the checks of the tool.
+    #[doc(hidden)]
+    pub fn fail_over(&self) -> io::Result<()> {
+        let mut asked: Option<Instant> = None;
+        wait_for("the replica replaces its master", || {
+            let info = self.ask("INFO replication")?.text().unwrap_or_default();
+            // An attempt lasts five seconds, and a new one would end it.
+            if info.contains("master_link_status:up") && asked.is_none_or(|at| at.elapsed().as_secs() > 6) {
+                self.ask("CLUSTER FAILOVER")?;
+                asked = Some(Instant::now());
+            }
+            Ok(info.contains("role:master"))
+        })
+    }
+
     /// Pauses the process (SIGSTOP) until [`Self::resume`].
     pub fn pause(&self) -> io::Result<()> {
         self.process.as_ref().map_or(Ok(()), |p| signal(p.0.id(), "STOP"))

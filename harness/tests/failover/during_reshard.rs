@@ -2,10 +2,9 @@
 
 use std::io;
 use std::ops::ControlFlow;
-use std::time::Instant;
 
-use super::{End, created, replicas_have_data, role};
-use crate::support::{checked, done, operate, slotproof, with_rules_of_redis};
+use super::{End, created, replicas_have_data};
+use crate::support::{checked, operate, slotproof, with_rules_of_redis};
 use slotproof::admin::reshard::{Access, Move, MoveStep, Operator};
 use slotproof::lab::client::Client;
 use slotproof::lab::cluster::{Node, Program, wait_for};
@@ -36,7 +35,7 @@ fn fill(source: &Node) -> io::Result<()> {
 fn reshard(entry: &str, from: &str, to: &str) -> io::Result<Output> {
     let slots = SLOTS.to_string();
     let words = ["reshard", entry, "--from", from, "--to", to, "--slots", &slots, "--pipeline", "1"];
-    done(&[&words[..], &["--yes", "--no-plan"]].concat())
+    operate(&[&words[..], &["--yes", "--no-plan"]].concat(), "")
 }
 
 /// During a reshard, an operator replaces the target by its replica, and then the source. All slots
@@ -56,13 +55,11 @@ fn a_reshard_goes_on_while_roles_change() -> io::Result<()> {
             Ok(c.nodes[2].owners()?.iter().any(|(range, id)| *id != from && range.starts_with("0-")))
         })?;
         for master in [target, source] {
-            let replica = cluster.nodes[master + 3].address();
-            wait_for("the replica replaces its master", || {
-                Ok(operate(&["failover", &replica], "")?.status.success())
-            })?;
+            cluster.nodes[master + 3].fail_over()?;
         }
         moving.join().expect("it does not panic")
-    })?;
+    })?
+    .success()?;
     cluster.wait_settled()?;
     let owners = cluster.nodes[2].owners()?;
     let mut masters: Vec<&String> = owners.iter().map(|(_, id)| id).collect();
@@ -84,18 +81,8 @@ fn a_reshard_finds_the_successor(program: &Program, together: usize) -> io::Resu
     let replace = || {
         cluster.wait_settled()?;
         cluster.wait("all replicas have their data", replicas_have_data)?;
-        // The tool refuses this failover on Redis. An attempt lasts five seconds, and a new one would end it.
-        let mut asked: Option<Instant> = None;
-        wait_for("the replica replaces the source", || {
-            if role(successor)?.as_deref() == Some("master") {
-                return Ok(true);
-            }
-            if asked.is_none_or(|at| at.elapsed().as_secs() > 6) {
-                successor.ask("CLUSTER FAILOVER")?;
-                asked = Some(Instant::now());
-            }
-            Ok(false)
-        })?;
+        // The tool refuses this failover on Redis.
+        successor.fail_over()?;
         wait_for("the source follows the target", || {
             source.ask(&format!("CLUSTER REPLICATE {to}")).map(|_| true)
         })
@@ -168,6 +155,7 @@ fn a_reshard_outlives(ends: &[End], program: &Program) -> io::Result<()> {
         }
         moving.join().expect("it does not panic")
     })?;
+    assert_eq!(out.status.code(), Some(3), "a replica may lack the last writes: {}", out.text());
     assert!(
         out.stdout.contains("does not answer. Waiting until its replica has replaced it"),
         "{}",

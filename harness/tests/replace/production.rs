@@ -52,7 +52,7 @@ fn users(servers: &[&str]) -> String {
         ("admin", "~* &* +@all".to_string()),
         ("app", "~{*}:* +@all -@dangerous".into()),
         ("auditor", listed(&["audit"])),
-        ("resharder", listed(&["plan", "reshard by hand-over", "reshard key by key"])),
+        ("resharder", listed(&["plan", "each change", "reshard by hand-over", "reshard key by key"])),
         ("replacer", rights(REPLACING_PAGE, &["Permissions"], servers)),
         ("replica", listed(&["replica", "migration"])),
     ];

@@ -214,7 +214,8 @@ impl Change<'_> {
             let former = self.before[id].stream();
             self.after.get(id).is_some_and(|now| {
                 let is_heir = now.is_master() && now.fork.as_ref().is_some_and(|it| Some(&it.0) == former);
-                now.holding.keys > Some(0) && (now.stream() == former || is_heir)
+                is_heir && !now.slots.is_empty()
+                    || now.holding.keys > Some(0) && (now.stream() == former || is_heir)
             })
         };
         let others = shard(master, self.before).filter(|id| *id != master);

@@ -8,7 +8,10 @@ use std::time::{Duration, Instant};
 use slotproof_model::{NodeId, Slot};
 
 use super::owners::node_timeout;
-use crate::admin::manager::{Console, Member, MoveOptions, PlanFirst, Survey, WayOn, failed, jobs, set_of};
+use crate::admin::manager::{
+    AGREEMENT, Console, Member, MoveOptions, PlanFirst, Survey, WayOn, copies, failed, jobs, quote, set_of,
+    within,
+};
 use crate::admin::readiness::{self, Filling, Lack, Readiness, Reason};
 use crate::admin::reshard::{Access, Move};
 
@@ -195,6 +198,7 @@ impl Gate {
         loop {
             let is_fresh = self.survey.is_none();
             let mut survey = self.survey.take().map_or_else(|| self.look(), Ok)?;
+            let mut awaited = Vec::new();
             let (lack, why) = match ask(&mut survey) {
                 Ok(Readiness { mut reasons, .. }) => {
                     reasons.retain(|reason| reason.stops_change() && counts(reason));
@@ -202,6 +206,7 @@ impl Gate {
                         self.survey = Some(survey);
                         return Ok(!told.is_empty());
                     }
+                    awaited.extend(reasons.iter().map(|reason| reason.node));
                     // A transient obstacle can be the cause of the other reasons.
                     match reasons.iter().find(|reason| reason.is_transient()) {
                         Some(first) => (Some(first.lack), first.to_string()),
@@ -215,6 +220,7 @@ impl Gate {
             if !is_fresh {
                 continue;
             }
+            is_worth_waiting(&survey, &awaited).map_err(|e| failed(format!("{outcome}, because {e}")))?;
             let has_time =
                 |lack: &Lack| !told.contains(lack) || begun.elapsed() < self.limit(&mut survey, *lack);
             let Some(lack) = lack.filter(has_time) else {
@@ -248,4 +254,16 @@ impl Gate {
         let mut surveys = self.entries.iter().map(|entry| Survey::take(entry, &self.access));
         surveys.find(Result::is_ok).unwrap_or_else(|| Err(failed("no node of the cluster answers")))
     }
+}
+
+/// Fails if a wait for these nodes would cost a last copy, or could only be ended by `fix`, which
+/// the claim of this run keeps out.
+fn is_worth_waiting(survey: &Survey, awaited: &[NodeId]) -> io::Result<()> {
+    copies::none_ahead(survey, &survey.sight(awaited), |_| true)?;
+    // During a failover, one survey can miss both the old master and the new one.
+    let is_covered = |survey: &Survey| !survey.absent.is_empty() || survey.uncovered().is_empty();
+    if is_covered(survey) || within(AGREEMENT, || Ok(survey.again().iter().all(is_covered)))? {
+        return Ok(());
+    }
+    Err(failed(format!("some slots have no owner. First: slotproof cluster fix {}", quote(&survey.entry))))
 }

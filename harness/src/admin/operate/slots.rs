@@ -141,7 +141,8 @@ impl<'a> SlotRepairs<'a> {
         if !groups[0].is_empty() && !gives_up_masters {
             forgotten::none_runs(survey)?;
         }
-        console.say(format_args!("[WARNING] {}", forgotten::UNSEEN));
+        let risk = survey.advice_without_slots().map_or(forgotten::UNSEEN.into(), |advice| advice + ".");
+        console.say(format_args!("[WARNING] {risk}"));
         let mut operator = self.look(survey, health, keys)?;
         let mut sizes: BTreeMap<NodeId, usize> = survey.masters().map(|m| (m.id, m.slots.len())).collect();
         let mut declined = false;

@@ -19,8 +19,12 @@ pub struct Faults {
 pub(super) const REPLICATION_STREAM: &str =
     "the replication stream (a replica gets all keys of its master in one step)";
 
+/// What no command can notice, so that it reports success.
+const UNNOTICED: &str = "a master that loses keys before the command first reads it or after it last reads it, and \
+    another program that changes the same shard";
+
 /// What the worlds of a plan leave out.
-const NOT_IN_WORLDS: [&str; 7] = [
+const NOT_IN_WORLDS: [&str; 8] = [
     "several stale heartbeats, or one together with another fault",
     "a claim of the source that arrives more than a node timeout after its slot has moved",
     REPLICATION_STREAM,
@@ -28,6 +32,7 @@ const NOT_IN_WORLDS: [&str; 7] = [
     "data on disk (each write is durable at once)",
     "keys that expire or are evicted",
     "more than one node, slot and key of each kind",
+    UNNOTICED,
 ];
 
 impl Faults {
@@ -63,6 +68,7 @@ impl Faults {
             (self.crashes > 1, NO_MAJORITY),
             (self.power_failures > 0, NOT_ON_DISK),
             (true, "the time and the memory that the copy takes"),
+            (true, UNNOTICED),
         ];
         all.into_iter().filter(|(applies, _)| *applies).map(|(_, text)| text.into()).collect()
     }

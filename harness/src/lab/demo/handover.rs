@@ -51,7 +51,8 @@ pub(super) fn reshard(
     ));
     told(&replaced(gap));
     let status = second.as_mut().map(|process| process.wait()).transpose()?;
-    if !status.is_some_and(|status| status.success()) {
+    // The move is complete, and the command reports that a master has failed meanwhile.
+    if !status.is_some_and(|status| matches!(status.code(), Some(0 | 3))) {
         return Err(with_log(io::Error::other("the operator has failed")));
     }
     told(match std::fs::read_to_string(&log)?.contains("a new job follows") {

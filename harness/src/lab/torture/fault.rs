@@ -12,8 +12,8 @@ use clap::builder::PossibleValue;
 use slotproof_model::NodeId;
 
 use super::handover::Proxies;
-use super::{Outage, Strain, finished, with_role};
-use crate::lab::cluster::{Cluster, Node, wait_for};
+use super::{Outage, Strain, with_role};
+use crate::lab::cluster::{Cluster, Node};
 use crate::lab::gate::{Gate, Passage};
 use crate::lab::random::Random;
 use crate::lab::takeover::{Takeover, kill_master};
@@ -204,10 +204,8 @@ impl Striker<'_> {
         let master = view.iter().find(|seen| seen.id == id).map(|seen| seen.master.clone());
         let ids = self.cluster.nodes.iter().map(Node::id).collect::<io::Result<Vec<_>>>()?;
         let master = ids.iter().position(|id| Some(id) == master.as_ref());
-        // On a busy machine the time limit of a failover (five seconds) may be too short, so it is
-        // repeated.
-        let words = ["cluster".into(), "failover".into(), node.address()];
-        wait_for("the replica replaces its master", || Ok(finished(self.tool, &words).is_ok()))?;
+        // The tool would wait for the end of a move, which this fault is to disturb.
+        node.fail_over()?;
         master.ok_or_else(|| io::Error::other("a replica has no master"))
     }
 
