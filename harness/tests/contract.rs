@@ -104,6 +104,17 @@ fn a_replica_keeps_its_keys_if_its_master_fails_before_the_reset() -> io::Result
 
 #[test]
 #[ignore = "slow"]
+fn a_replica_that_is_promoted_meanwhile_is_not_forgotten() -> io::Result<()> {
+    let (cluster, [_, entry, _, replica]) = with_replica(&slotproof())?;
+    let mut console = At("CLUSTER FORGET", Some(|| cluster.nodes[3].fail_over()));
+    let error = del_node(&mut console, &entry, &replica, &Access::default()).unwrap_err();
+    assert!(error.to_string().contains("has become a master"), "{error}");
+    assert!(cluster.all(|node| Ok(node.view()?.len() == 4))?);
+    Ok(())
+}
+
+#[test]
+#[ignore = "slow"]
 fn a_command_audits_the_state_that_it_would_make() -> io::Result<()> {
     let (mut cluster, [master, entry, _, replica]) = with_replica(&slotproof())?;
     let plan = run(&tool().to_string_lossy(), &["plan", "del-node", &entry, &replica], "", LIMIT)?;

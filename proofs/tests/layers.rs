@@ -260,11 +260,9 @@ fn reads_info_itself(source: &str) -> bool {
 /// A second reader gives "linked" or "loading" a second meaning, and then commands disagree.
 #[test]
 fn the_tool_reads_info_through_one_module() {
-    const EXCEPTIONS: [&str; 6] = [
+    const EXCEPTIONS: [&str; 5] = [
         // It counts keys inside a transaction.
         "admin/manager/hidden.rs",
-        // It asks whether the server is a node of a cluster at all.
-        "admin/manager/newcomer.rs",
         // These need the raw reply: each replica's offset, a refusal, a new connection, each database.
         "admin/reshard/confirm.rs",
         "admin/reshard/guard/mod.rs",

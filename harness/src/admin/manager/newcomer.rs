@@ -6,6 +6,7 @@ use slotproof_model::{Flags, NodeId, SavedNode};
 
 use super::layout::shares;
 use super::{Survey, failed, masterless};
+use crate::admin::observe::Reading;
 use crate::admin::reshard::Peer;
 
 /// The greatest number of masters of a cluster. Redis recommends no more nodes.
@@ -28,8 +29,7 @@ impl Newcomer {
     /// Reads the state of a node, which must be in cluster mode.
     pub(crate) fn ask(mut peer: Peer) -> io::Result<Self> {
         let address = peer.address();
-        let info = peer.text(&["INFO", "cluster"])?;
-        if !info.lines().any(|l| l.trim() == "cluster_enabled:1") {
+        if !Reading::take_sections(&mut peer, &[])?.required(&peer)?.says("cluster_enabled", "1") {
             return Err(failed(format!("[ERR] Node {address} is not configured as a cluster node.")));
         }
         let saved = peer.view()?.saved;

@@ -13,6 +13,7 @@ use crate::admin::manager::layout::{Roles, offending, roles, shares};
 use crate::admin::manager::{
     Console, JOINING, Member, Newcomer, Survey, accepted, check, enter, failed, ranges_text, set_of, within,
 };
+use crate::admin::observe::Reading;
 use crate::admin::readiness;
 use crate::admin::reshard::Access;
 
@@ -243,7 +244,7 @@ fn configure(
         Ok(node.peer.view()?.saved.nodes.iter().all(|n| plan.has_its_master(n)))
     })?;
     wait(console, nodes, "report that the cluster is ok", |node| {
-        Ok(node.peer.text(&["CLUSTER", "INFO"])?.lines().any(|l| l.trim() == "cluster_state:ok"))
+        Ok(Reading::take(&mut node.peer)?.is_cluster_up() == Some(true))
     })
 }
 

@@ -1,6 +1,7 @@
 //! `del-node`: removes a node without slots from its cluster.
 
 use std::io;
+use std::time::{Duration, Instant};
 
 use slotproof_model::NodeId;
 use slotproof_model::recipe::membership::{Consent, Step};
@@ -8,11 +9,16 @@ use slotproof_model::recipe::outcome::Goal;
 
 use super::replace::follow::await_file;
 use super::{MemberOptions, Run, change, destroy};
+use crate::admin::manager::copies::spare_last_copy;
 use crate::admin::manager::removal::{named, removable};
-use crate::admin::manager::{Console, Member, Survey, jobs};
+use crate::admin::manager::{Console, Member, Survey, failed, jobs, quote};
 use crate::admin::observe::Reading;
 use crate::admin::readiness;
 use crate::admin::reshard::Access;
+
+/// How long one reading of the shard serves while nodes forget the leaver. A reading for each node of
+/// a large cluster could outlast the minute in which all must forget it.
+const FRESH: Duration = Duration::from_millis(200);
 
 /// `del-node`: makes all other nodes forget a node, and resets it. A node that does not answer is
 /// only forgotten. Other nodes that do not answer are left out if the cluster has lost them too.
@@ -100,8 +106,27 @@ pub(super) fn remove(
         await_file(console, master);
     }
     run.require(Goal::Left(id));
+    let mut is_forgotten = false;
+    send(console, survey, &steps, consent, &mut is_forgotten).map_err(|e| match is_forgotten && survey.member(&id).is_some() {
+        false => e,
+        true => failed(format!(
+            "{e}\nSome nodes have forgotten {address}. To finish, repeat del-node with that address. To bring it \
+             back, wait a minute, and run slotproof cluster fix {}",
+            quote(&address)
+        )),
+    })
+}
+
+fn send(
+    console: &mut dyn Console,
+    survey: &mut Survey,
+    steps: &[Step],
+    consent: Consent,
+    is_forgotten: &mut bool,
+) -> io::Result<()> {
+    let mut checked: Option<Instant> = None;
     console.detail(format_args!(">>> Sending CLUSTER FORGET messages to the cluster..."));
-    for step in steps {
+    for &step in steps {
         match step {
             Step::Replicate(replica, master) => {
                 let [replica, master] = [replica, master].map(|id| survey.called(&id));
@@ -110,10 +135,19 @@ pub(super) fn remove(
             Step::Reset(_) => {
                 console.detail(format_args!(">>> Sending CLUSTER RESET SOFT to the deleted node."))
             }
-            Step::Forget(at, _) if survey.member(&at).is_some_and(|it| it.seen(&id).is_none()) => continue,
+            Step::Forget(at, id) if survey.member(&at).is_some_and(|it| it.seen(&id).is_none()) => continue,
+            // A replica that is forgotten cannot be elected, and one that has just been elected would
+            // leave its slots without an owner.
+            Step::Forget(_, id)
+                if survey.member(&id).is_some() && checked.is_none_or(|at| at.elapsed() > FRESH) =>
+            {
+                spare_last_copy(survey, Step::Reset(id), consent)?;
+                checked = Some(Instant::now());
+            }
             _ => {}
         }
         destroy::send(survey, step, consent)?;
+        *is_forgotten |= matches!(step, Step::Forget(..));
     }
     Ok(())
 }
