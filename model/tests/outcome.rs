@@ -66,6 +66,12 @@ const DURABLE: Event = |it| at(it, A).is_durable = true;
 const SILENT: Event = |it| drop(it.remove(&id(A)));
 const FORK: Event = |it| at(it, A).fork = Some(("a".into(), 101));
 const NEVER_LINKED: Event = |it| at(it, R).was_never_linked = true;
+const EARLY_FORK: Event = |it| at(it, A).fork = Some(("a".into(), 100));
+const FROM_SNAPSHOT: Event = |it| {
+    NEVER_LINKED(it);
+    at(it, R).is_from_snapshot = true;
+    at(it, R).uptime_s = Some(1);
+};
 const ELECTION: Event = |it| at(it, R).vote_requests += 1;
 const PROMOTION: Event = |it| {
     let replica = at(it, R);
@@ -87,7 +93,16 @@ const DRAINED: Event = |it| {
 
 #[test]
 fn each_break_in_the_history_of_a_master_denies_success() {
-    let cases: [(&[Event], &[Event], _); 15] = [
+    let cases: [(&[Event], &[Event], _); 20] = [
+        (&[RESTART], &[RESTART], None),
+        (
+            &[RESTART],
+            &[RESTART, |it| at(it, R).holding.position = Some(("new".into(), 0))],
+            Some(Cause::LeftBehind),
+        ),
+        (&[], &[RESTART, FORK], None),
+        (&[], &[RESTART, EARLY_FORK], Some(Cause::Restarted)),
+        (&[UNLINKED], &[RESTART, FORK], Some(Cause::Restarted)),
         (&[], &[LATE_WRITE], None),
         (&[], &[NEW_STREAM], None),
         (&[], &[SILENT], Some(Cause::Silent)),
@@ -153,7 +168,15 @@ fn a_repair_leaves_no_keys_at_the_replica_of_a_dead_master() {
 
 #[test]
 fn a_possible_last_copy_is_neither_emptied_nor_awaited() {
-    let cases: [(&[Event], _, _); 14] = [
+    let cases: [(&[Event], _, _); 18] = [
+        (&[RESTART, FROM_SNAPSHOT], Some(LastCopy::OtherHistory), true),
+        (&[RESTART, FROM_SNAPSHOT, OLD_MASTER], Some(LastCopy::OtherHistory), false),
+        (&[RESTART, FROM_SNAPSHOT, OLD_MASTER, EARLY_FORK], Some(LastCopy::OtherHistory), true),
+        (
+            &[RESTART, FROM_SNAPSHOT, DELETION, |it| at(it, A).vote_requests = 1],
+            Some(LastCopy::FewerKeys),
+            false,
+        ),
         (&[NEW_STREAM, OLD_MASTER], Some(LastCopy::OtherHistory), false),
         (&[NEW_STREAM, OLD_MASTER, DELETION], Some(LastCopy::FewerKeys), false),
         (&[NEW_STREAM, OLD_MASTER, EMPTY], Some(LastCopy::FewerKeys), true),
@@ -196,4 +219,15 @@ fn a_master_leaves_after_its_replica_and_is_reset_last() {
     let steps = vec![Step::Replicate(r, b), Step::Forget(b, a), Step::Forget(r, a), Step::Reset(a)];
     assert_eq!(leave(a, &roles), Some(steps));
     assert_eq!(leave(a, &[roles[0], roles[2]]), None);
+}
+
+#[test]
+fn only_the_newer_of_two_replicas_is_named_and_promoted() {
+    let mut nodes = after(&[RESTART, EMPTY]);
+    let mut stale = after(&[UNLINKED, FROM_SNAPSHOT])[&id(R)].clone();
+    stale.holding.position = Some(("a".into(), 50));
+    nodes.insert(id(4), stale);
+    assert_eq!([R, 4].map(|n| is_ahead_of_master(id(n), &nodes)), [true, false]);
+    let dangers = [R, 4].map(|n| Step::Failover(id(n), Manner::Takeover).danger(&nodes, Consent::Spare));
+    assert_eq!(dangers, [None, Some(Danger::Overwrites(id(R)))]);
 }

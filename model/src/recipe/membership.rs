@@ -169,6 +169,13 @@ impl Step {
 
 /// Whether a replica has never got the keys of another node (H92), and does not just lag behind it.
 fn has_missed(replica: &Sighting, other: &Sighting, consent: Consent) -> bool {
-    let is_foreign = !replica.may_have_keys() || replica.was_never_linked && consent == Consent::Spare;
-    is_foreign && replica.stream() != other.stream() && other.holding.keys > replica.holding.keys.or(Some(0))
+    let is_newcomer = replica.was_never_linked && consent == Consent::Spare;
+    if replica.stream() == other.stream() {
+        // It was down while another replica went on.
+        return is_newcomer
+            && !other.is_master()
+            && other.may_have_keys()
+            && other.offset() > replica.offset();
+    }
+    (is_newcomer || !replica.may_have_keys()) && other.holding.keys > replica.holding.keys.or(Some(0))
 }

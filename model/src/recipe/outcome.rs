@@ -95,14 +95,17 @@ pub fn judge(intent: &Intent, before: &Sightings, after: &Sightings) -> Outcome 
         outcome.unwatched.extend(then.run_id.is_none().then_some(*id));
         outcome.breaks.extend(change.cause(*id, then).map(|cause| change.describe(*id, cause)));
     }
-    if intent.goals.contains(&Goal::InOrder) {
-        let ahead = before.keys().filter(|id| is_ahead_of_master(**id, before));
-        let unsaved = ahead.filter(|id| !after.get(id).is_some_and(Sighting::is_master));
-        let orphans = after.keys().filter(|id| last_copy(**id, after) == Some(LastCopy::NoMaster));
-        for master in unsaved.map(|id| leader(*id, before)).chain(orphans.map(|id| leader(*id, after))) {
-            if outcome.breaks.iter().all(|it| it.master != master) {
-                outcome.breaks.push(change.describe(master, Cause::LeftBehind));
-            }
+    // A repair must not leave a last copy at a replica. No command succeeds if one was overwritten.
+    let is_repair = intent.goals.contains(&Goal::InOrder);
+    let is_unsaved = |id: &&NodeId| {
+        let is_overwritten = after.get(id).is_some_and(|now| now.stream() != before[id].stream());
+        leader(**id, after) == leader(**id, before) && (is_repair || is_overwritten)
+    };
+    let unsaved = before.keys().filter(|id| is_ahead_of_master(**id, before)).filter(is_unsaved);
+    let orphans = after.keys().filter(|id| is_repair && last_copy(**id, after) == Some(LastCopy::NoMaster));
+    for master in unsaved.chain(orphans).map(|id| leader(*id, after)) {
+        if outcome.breaks.iter().all(|it| it.master != master) {
+            outcome.breaks.push(change.describe(master, Cause::LeftBehind));
         }
     }
     outcome
@@ -177,29 +180,45 @@ impl Change<'_> {
         if then.run_id.is_some() && now.run_id != then.run_id {
             // A master that restarts during a failover forgets that it holds its writes (H51).
             let kept_role = then.is_master() && now.is_master() && !self.had_election(id);
-            return (!(kept_role && then.is_durable && now.is_durable)).then_some(Cause::Restarted);
+            let is_whole = then.is_durable && now.is_durable || self.has_restarted_cleanly(id, then, now);
+            return (!(kept_role && is_whole)).then_some(Cause::Restarted);
         }
         let is_promoted = self.intent.goals.contains(&Goal::Leads(id));
         if !then.is_master() || is_promoted || self.intent.retired.contains(&id) {
             return None;
         }
-        let is_heir = |other: &NodeId| {
-            let mut fork =
-                self.after.get(other).filter(|it| it.is_master()).into_iter().flat_map(|it| &it.fork);
-            *other != id && fork.any(|(former, _)| Some(former) == then.stream())
-        };
-        let is_whole = match self.after.keys().find(|other| is_heir(other)).map(|heir| &self.after[heir]) {
-            // A replica that was reset has such a stream too, and no slots.
-            Some(heir) if !heir.slots.is_empty() => {
-                // A partial synchronisation succeeds only if the old master has no further write.
-                !now.is_master() && (heir.continues(now) || now.fork == heir.fork)
-            }
+        // A replica that was reset has such a stream too, and no slots.
+        let heir = self
+            .after
+            .iter()
+            .find(|(other, it)| **other != id && !it.slots.is_empty() && it.descends_from(then));
+        let is_whole = match heir {
+            // A partial synchronisation succeeds only if the old master has no further write.
+            Some((_, heir)) => !now.is_master() && (heir.continues(now) || now.fork == heir.fork),
             // A first replica changes the ID too, but only a promotion leaves a fork.
-            _ if now.is_master() => now.stream() == then.stream() || now.fork.is_none(),
+            None if now.is_master() => now.stream() == then.stream() || now.fork.is_none(),
             // A master that has given away its last slot follows a node of another shard.
-            _ => leader(leader(id, self.after), self.before) != id && !self.had_election(id),
+            None => leader(leader(id, self.after), self.before) != id && !self.had_election(id),
         };
         (!is_whole).then_some(Cause::Replaced)
+    }
+
+    /// Whether a master has started from a snapshot with all that its replicas have received, as after
+    /// SIGTERM. A late replica could hide a loss, so this does not count where the command has worked.
+    fn has_restarted_cleanly(&self, id: NodeId, then: &Sighting, now: &Sighting) -> bool {
+        let agrees = |replica: NodeId| {
+            let first = &self.before[&replica];
+            self.after.get(&replica).is_some_and(|last| {
+                first.holding.is_linked
+                    && first.run_id == last.run_id
+                    && (now.continues(last) || last.fork == now.fork)
+            })
+        };
+        let mut replicas = shard(id, self.before).filter(|other| *other != id).peekable();
+        !self.intent.nodes.contains(&id)
+            && now.continues(then)
+            && replicas.peek().is_some()
+            && replicas.all(agrees)
     }
 
     /// Whether another node of a master's shard has asked for votes.
@@ -211,11 +230,10 @@ impl Change<'_> {
 
     fn describe(&self, master: NodeId, cause: Cause) -> Break {
         let has_copy = |id: &NodeId| {
-            let former = self.before[id].stream();
+            let then = &self.before[id];
             self.after.get(id).is_some_and(|now| {
-                let is_heir = now.is_master() && now.fork.as_ref().is_some_and(|it| Some(&it.0) == former);
-                is_heir && !now.slots.is_empty()
-                    || now.holding.keys > Some(0) && (now.stream() == former || is_heir)
+                let has_data = now.holding.keys > Some(0) || !now.slots.is_empty();
+                has_data && (now.stream() == then.stream() || now.descends_from(then))
             })
         };
         let others = shard(master, self.before).filter(|id| *id != master);

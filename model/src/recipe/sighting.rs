@@ -34,6 +34,8 @@ pub struct Sighting {
     pub vote_requests: u64,
     /// Whether it is a replica that has had no link since it started or joined its shard.
     pub was_never_linked: bool,
+    /// Whether it has only the data of the snapshot from which it started, with its replication ID.
+    pub is_from_snapshot: bool,
     /// Whether each write is on its disk before the reply.
     pub is_durable: bool,
 }
@@ -54,6 +56,7 @@ impl Default for Sighting {
             fork: None,
             vote_requests: 0,
             was_never_linked: false,
+            is_from_snapshot: false,
             is_durable: false,
         }
     }
@@ -73,11 +76,19 @@ impl Sighting {
         self.holding.position.as_ref().map(|(id, _)| id)
     }
 
+    pub(super) fn offset(&self) -> Option<u64> {
+        self.holding.position.as_ref().map(|(_, offset)| *offset)
+    }
+
+    /// Whether its stream has branched off that of `other`, at whichever offset.
+    pub(super) fn descends_from(&self, other: &Self) -> bool {
+        self.fork.as_ref().is_some_and(|(former, _)| Some(former) == other.stream())
+    }
+
     /// Whether its stream began with each write of `other`, as after a promotion without a loss or
     /// a restart from a complete snapshot.
     pub(super) fn continues(&self, other: &Self) -> bool {
-        let both = self.fork.as_ref().zip(other.holding.position.as_ref());
-        both.is_some_and(|((former, end), (id, offset))| former == id && offset < end)
+        self.descends_from(other) && self.fork.as_ref().map(|(_, end)| *end) > other.offset()
     }
 }
 
@@ -113,10 +124,16 @@ pub fn last_copy(replica: NodeId, nodes: &Sightings) -> Option<LastCopy> {
 }
 
 /// Whether a master that answers seems to have lost writes which this replica still has. The next
-/// synchronisation destroys them, so no command may wait for it.
+/// synchronisation destroys them, so no command may wait for it. Of several such replicas only the
+/// newest count, because the operator will promote the one that is named.
 pub fn is_ahead_of_master(replica: NodeId, nodes: &Sightings) -> bool {
-    let has_sign = matches!(last_copy(replica, nodes), Some(LastCopy::FewerKeys | LastCopy::OtherHistory));
-    has_sign && nodes[&replica].holding.keys.is_some() && !awaits_first_copy(replica, nodes)
+    let is_ahead = |id: &NodeId| {
+        let has_sign = matches!(last_copy(*id, nodes), Some(LastCopy::FewerKeys | LastCopy::OtherHistory));
+        has_sign && nodes[id].holding.keys.is_some() && !awaits_first_copy(*id, nodes)
+    };
+    // Offsets keep growing across failovers, and are 0 after a start from an append-only file.
+    is_ahead(&replica)
+        && shard(replica, nodes).filter(is_ahead).all(|id| nodes[&id].offset() <= nodes[&replica].offset())
 }
 
 /// Whether a replica has another history only because it has restarted or come from another shard,
@@ -128,13 +145,20 @@ pub fn awaits_first_copy(replica: NodeId, nodes: &Sightings) -> bool {
     // A master that ran before the link ended has not lost the replica's writes in a restart.
     let alone_s = if own.was_never_linked { own.uptime_s } else { own.unlinked_s };
     let lead_s = master.uptime_s.zip(alone_s).map_or(0, |(uptime, alone)| uptime.saturating_sub(alone));
+    // A master that has won an election got its data from its predecessor, and not from its files.
+    let was_elected = master.vote_requests > 0;
+    let is_steady = was_elected || lead_s > LINK_TIMEOUT_S;
+    // Both times are rounded to seconds.
+    let has_lead = lead_s > 1;
+    // Clients may have deleted some keys meanwhile, but hardly most of them.
+    let has_most_keys = master.holding.keys > own.holding.keys.map(|keys| keys / 2);
     match last_copy(replica, nodes) {
-        // Both times are rounded to seconds.
-        Some(LastCopy::OtherHistory) => own.was_never_linked || lead_s > 1,
-        // Clients may have deleted some keys meanwhile, but hardly most of them.
-        Some(LastCopy::FewerKeys) => {
-            lead_s > LINK_TIMEOUT_S && master.holding.keys > own.holding.keys.map(|keys| keys / 2)
-        }
-        _ => false,
+        None | Some(LastCopy::NoMaster) => false,
+        _ if !has_most_keys => false,
+        // Both have started from snapshots of one stream, and that of the replica is the later one.
+        _ if own.is_from_snapshot && master.descends_from(own) => was_elected,
+        _ if own.is_from_snapshot => is_steady,
+        Some(LastCopy::OtherHistory) => is_steady || own.was_never_linked || has_lead,
+        _ => is_steady || own.was_never_linked && has_lead,
     }
 }

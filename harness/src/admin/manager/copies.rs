@@ -34,8 +34,8 @@ pub(crate) fn spare_last_copy(survey: &Survey, step: Step, consent: Consent) -> 
         }
         Danger::Overwrites(holder) => {
             return Err(failed(format!(
-                "[ERR] This would empty {}, which may have the only copy of its keys: the new master {} has never \
-                 got them.\nWait until it has synchronised, or promote another replica. To give the keys up, use \
+                "[ERR] This would empty {}, which may have the only copy of its keys: the new master {} has not \
+                 got them all.\nWait until it has synchronised, or promote another replica. To give the keys up, use \
                  slotproof cluster failover with --discard-last-copy",
                 survey.called(&holder),
                 survey.called(&other)

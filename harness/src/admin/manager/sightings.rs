@@ -14,6 +14,9 @@ use super::{Member, Survey, enter, old_votes, set_of};
 use crate::admin::observe::Reading;
 use crate::admin::reshard::Access;
 
+/// A replica that has received fewer bytes has only had the newlines that precede a full copy.
+const SMALLEST_DUMP: u64 = 100;
+
 /// The nodes to ask, each with its `host:port`.
 pub(crate) type Addresses = BTreeMap<NodeId, String>;
 
@@ -56,6 +59,13 @@ pub(crate) fn describe(member: &Member, reading: &Reading, master: Option<&Readi
     it.fork = reading.field("master_replid2").map(String::from).zip(reading.number("second_repl_offset"));
     it.vote_requests = reading.number(old_votes::REQUESTS).unwrap_or(0);
     it.was_never_linked = reading.unlinked_seconds() == Some(u64::MAX);
+    let is_unchanged = reading.says("rdb_changes_since_last_save", "0") && reading.says("rdb_saves", "0");
+    let [received, copied] =
+        ["total_net_repl_input_bytes", "master_sync_read_bytes"].map(|it| reading.number(it).unwrap_or(0));
+    it.is_from_snapshot = it.was_never_linked
+        && is_unchanged
+        && reading.offset() > Some(0)
+        && received.saturating_sub(copied) < SMALLEST_DUMP;
     it
 }
 

@@ -10,7 +10,7 @@ use super::blacklist::{Answer, BLACKLISTED, wait_for_blacklists};
 use super::{Run, change, destroy};
 use crate::admin::manager::health::report;
 use crate::admin::manager::{
-    AGREEMENT, Add, Console, Health, JOINING, Member, Newcomer, Survey, bus_port, enter, failed,
+    AGREEMENT, Add, Console, Health, JOINING, Member, Newcomer, Survey, bus_port, copies, enter, failed,
     wait_for_agreement, within,
 };
 use crate::admin::observe::Reading;
@@ -67,7 +67,9 @@ fn add(console: &mut dyn Console, run: &mut Run, wanted: &Add, access: &Access) 
         }
     };
     let master = master.filter(|master| replicates.flatten() != Some(*master));
-    run.begin(console, &survey, &survey.shards_of(master.as_slice()))?;
+    let shard = survey.shards_of(master.as_slice());
+    run.begin(console, &survey, &shard)?;
+    copies::none_ahead(&survey, &run.before, |id| shard.contains_key(id))?;
     run.warn_of_last_copies(console, &survey);
     let host = survey.members.first().map(|it| it.id).filter(|_| replicates.is_none());
     let steps = join(new.id, host, master);

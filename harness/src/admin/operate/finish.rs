@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use slotproof_model::NodeId;
 use slotproof_model::recipe::outcome::{Break, Cause, Goal, Outcome, judge};
-use slotproof_model::recipe::sighting::Sightings;
+use slotproof_model::recipe::sighting::{Sightings, is_ahead_of_master};
 
 use super::run::Run;
 use crate::admin::manager::jobs::shown;
@@ -132,8 +132,8 @@ impl Run {
             let holding = &after[id].holding;
             let node = self.called(id);
             text += &format!("\n    {node} has a copy with {}.", counted(holding.keys.unwrap_or(0), "key"));
-            if holding.master == Some(broken.master)
-                && matches!(broken.cause, Cause::Restarted | Cause::LeftBehind)
+            if is_ahead_of_master(*id, after)
+                || broken.cause == Cause::LeftBehind && !after.contains_key(&broken.master)
             {
                 text += &format!(" It deletes them when it synchronises. {}", copies::rescue(&quote(&node)));
             }

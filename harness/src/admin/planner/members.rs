@@ -37,6 +37,8 @@ pub(super) struct Leaver {
     pub(super) id: NodeId,
     /// Whether a new node takes its place, so that the shard keeps its number of copies.
     pub(super) is_replaced: bool,
+    /// The nodes of its shard without a link to their master. They may lack all keys.
+    pub(super) unlinked: Vec<NodeId>,
 }
 
 /// Plans `add-node`.
@@ -211,7 +213,9 @@ impl Part for Leaver {
         );
         let master = running().find(|n| n.id == self.id).and_then(|n| n.master);
         let master = snapshot.voters().map(|n| n.id).find(|id| Some(*id) == master);
-        let sibling = running().find(|n| master.is_some() && n.master == master && n.id != self.id);
+        let sibling = running().find(|n| {
+            master.is_some() && n.master == master && n.id != self.id && !self.unlinked.contains(&n.id)
+        });
         ids.extend(master.into_iter().chain(sibling.map(|n| n.id)));
         let others = Vec::from_iter(snapshot.voters().map(|n| n.id).filter(|id| !ids.contains(id)));
         ids.extend(others.iter().take(if ids.len() == 1 { 2 } else { 1 }));

@@ -153,7 +153,9 @@ pub fn report_for(
 
 fn removal(survey: &mut Survey, name: &str) -> io::Result<(members::Leaver, Vec<Step>)> {
     let (id, _) = named(survey, name)?;
-    Ok((members::Leaver { id, is_replaced: false }, removable(survey, id, Consent::Spare)?))
+    let unlinked =
+        survey.sight(&[id]).into_iter().filter(|(_, it)| !it.holding.is_linked).map(|(id, _)| id).collect();
+    Ok((members::Leaver { id, is_replaced: false, unlinked }, removable(survey, id, Consent::Spare)?))
 }
 
 /// Like [`report_for`], for `reshard --ranges`: these slots move to the master `to`.

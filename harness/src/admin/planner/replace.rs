@@ -52,7 +52,7 @@ pub(super) fn plan(replacement: &mut Replacement, limits: &Limits) -> io::Result
     if replacement.needs_failover() && cluster.replicas_of(&old).iter().any(|n| n.id != new) {
         notes.not_tried.push("the other replicas of the shard during the failover".into());
     }
-    parts.push(Box::new(Later { part: Leaver { id: old, is_replaced: true }, before }));
+    parts.push(Box::new(Later { part: Leaver { id: old, is_replaced: true, unlinked: Vec::new() }, before }));
     let way = Way { tool: limits.by.into(), ..Way::default() };
     study::answer(&cluster, &replacement.survey.entry, &parts, (limits, way), notes)
 }

@@ -339,7 +339,7 @@ fn the_file_of_each_world_reads_back_as_that_world() {
         (&pair(&snapshot, 10), None),
         (&pair(&snapshot, 10), Some(Atomic::Valkey)),
         (&failover::Successor::agreed(replica, master), None),
-        (&members::Leaver { id: leaver, is_replaced: false }, None),
+        (&members::Leaver { id: leaver, is_replaced: false, unlinked: Vec::new() }, None),
     ];
     for (part, atomic) in parts {
         let faults = Faults { crashes: 1, power_failures: 1, cuts: 1 };
@@ -522,11 +522,8 @@ fn says(report: &Report, parts: &[&str]) {
 #[test]
 fn a_sample_is_the_evidence_until_all_orders_of_its_crashes_are_explored() {
     let snapshot = cluster(&masters(3), &[0], "redis_7_0");
-    let mut twins = members::Leaver { id: snapshot.nodes[3].id, is_replaced: false }.trials(
-        &snapshot,
-        TWO_CRASHES,
-        &Way::default(),
-    );
+    let mut twins = members::Leaver { id: snapshot.nodes[3].id, is_replaced: false, unlinked: Vec::new() }
+        .trials(&snapshot, TWO_CRASHES, &Way::default());
     twins.retain(|it| it.crashes == [("operator", End::Operator); 2]);
     let [sample, both] = [1, 2].map(|count| studied(&snapshot, |_| twins[..count].to_vec()));
     assert_eq!([sample.evidence, both.evidence], [Evidence::Sampled, Evidence::Explored]);

@@ -84,6 +84,9 @@ impl Check<'_> {
         let is_beside_master = |node: &Node| host(&node.id) == host(&master.id);
         let risk = match others[..] {
             [] => Some("no replica, so its failure loses or hides its keys"),
+            _ if !others.iter().any(|it| it.reading.is_linked_to(&master.reading)) => {
+                Some("only replicas that have not synchronised, so its failure can lose its keys")
+            }
             _ if !is_beside_master(leaver) && others.iter().all(|it| is_beside_master(it)) => {
                 Some("replicas only on its own host")
             }
