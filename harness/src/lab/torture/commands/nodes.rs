@@ -66,6 +66,8 @@ impl Nodes {
             ("cluster-port", bus.number.into()),
             ("cluster-announce-bus-port", bus.number.into()),
             ("cluster-node-timeout", setting.options.node_timeout),
+            // Otherwise the servers move a new replica to a master without one, and undo the change.
+            ("cluster-migration-barrier", 9),
         ] {
             node.set_for_starts(directive, &number.to_string());
         }
