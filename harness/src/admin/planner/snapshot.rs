@@ -104,7 +104,7 @@ impl Node {
         facts
             .unlisted_jobs
             .extend(member.peer.jobs_given(node.id, &reading)?.err().map(|why| (node.id, why)));
-        if !node.is_volatile {
+        if !node.is_volatile || reading.says("handover_files", "aof") {
             facts.policies.insert(node.id, Policy::read(&mut member.peer)?);
         }
         facts.readings.insert(node.id, reading);
