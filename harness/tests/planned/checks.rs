@@ -194,13 +194,16 @@ fn a_refused_check_is_unknown_and_not_safe() -> io::Result<()> {
     for (differs, text) in [
         (&[("MIGRATE", "-NOPERM no")], "It is not known whether 127.0.0.1:"),
         (&[("MEMORY USAGE", "-NOPERM no")], "It is not known how large 1 key at "),
-        (&[("ACL LIST", "-ERR unknown command")], "has the users of"),
+        (&[("ACL LIST", "-ERR no")], "has the users of"),
         (&[("INFO commandstats", "-NOPERM no")], "has the commands that clients of"),
     ] {
         let out = plan_of(differs)?;
         assert_eq!(out.status.code(), Some(3), "{}", out.text());
         says(&out, &["\nSAFE without a fault, as far as it could be checked: ", text]);
     }
+    // A renamed ACL stops no move, like a denied one, and becomes a condition of the verdict.
+    let renamed = plan_of(&[("ACL LIST", "-ERR unknown command")])?.success()?;
+    says(&renamed, &["if the nodes have the same users, commands and functions", "has the users of"]);
     Ok(())
 }
 

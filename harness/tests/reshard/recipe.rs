@@ -138,6 +138,7 @@ fn a_reshard_follows_its_plan(program: &Program) -> io::Result<()> {
 
         done(&[&["reshard", &recorded.entry, "--yes", "--accept-crashes"], &change[..]].concat())?;
         let mut sent = recorded.sent();
+        assert_eq!(sent.pop().as_deref(), Some(EPOCHS), "the verdict reads CLUSTER INFO of each node");
         if matches!(program, Program::Redis) {
             // A guarded move takes one slot after the other. Its journal is in the worlds with a replica.
             let one = [&explored[..3], &["node_0: EXEC".into()], &explored[3..]].concat();
