@@ -65,6 +65,7 @@ const OLD_MASTER: Event = |it| {
 const DURABLE: Event = |it| at(it, A).is_durable = true;
 const SILENT: Event = |it| drop(it.remove(&id(A)));
 const FORK: Event = |it| at(it, A).fork = Some(("a".into(), 101));
+const FORMER_REPLICA: Event = |it| at(it, B).fork = Some(("a".into(), 50));
 const NEVER_LINKED: Event = |it| at(it, R).was_never_linked = true;
 const EARLY_FORK: Event = |it| at(it, A).fork = Some(("a".into(), 100));
 const FROM_SNAPSHOT: Event = |it| {
@@ -93,7 +94,9 @@ const DRAINED: Event = |it| {
 
 #[test]
 fn each_break_in_the_history_of_a_master_denies_success() {
-    let cases: [(&[Event], &[Event], _); 20] = [
+    let cases: [(&[Event], &[Event], _); 22] = [
+        (&[FORMER_REPLICA], &[FORMER_REPLICA], None),
+        (&[PROMOTION], &[PROMOTION], Some(Cause::Replaced)),
         (&[RESTART], &[RESTART], None),
         (
             &[RESTART],

@@ -187,11 +187,15 @@ impl Change<'_> {
         if !then.is_master() || is_promoted || self.intent.retired.contains(&id) {
             return None;
         }
-        // A replica that was reset has such a stream too, and no slots.
+        // A replica that was reset has such a stream too. It has no slots, unless it has joined
+        // again as the master of another shard.
+        let had_left =
+            |it: &Sighting| it.is_master() && it.descends_from(then) && !overlap(&it.slots, &then.slots);
         let heir = self
             .after
             .iter()
-            .find(|(other, it)| **other != id && !it.slots.is_empty() && it.descends_from(then));
+            .filter(|(other, _)| **other != id && !self.before.get(other).is_some_and(had_left))
+            .find(|(_, it)| !it.slots.is_empty() && it.descends_from(then));
         let is_whole = match heir {
             // A partial synchronisation succeeds only if the old master has no further write.
             Some((_, heir)) => !now.is_master() && (heir.continues(now) || now.fork == heir.fork),
