@@ -190,7 +190,7 @@ fn a_possible_last_copy_is_neither_emptied_nor_awaited() {
         (&[RESTART], Some(LastCopy::OtherHistory), true),
         (&[RESTART, EMPTY], Some(LastCopy::FewerKeys), true),
         (&[RESTART, FORK], None, false),
-        (&[RESTART, DURABLE], None, false),
+        (&[RESTART, DURABLE], Some(LastCopy::OtherHistory), false),
         (&[RESTART, DURABLE, EMPTY], Some(LastCopy::FewerKeys), true),
         (&[RESTART, NEVER_LINKED], Some(LastCopy::OtherHistory), false),
         (&[RESTART, NEVER_LINKED, EMPTY], Some(LastCopy::FewerKeys), true),

@@ -118,9 +118,7 @@ pub fn last_copy(replica: NodeId, nodes: &Sightings) -> Option<LastCopy> {
         Some((id, holding))
     };
     let (_, sign) = LastCopy::lost_with(replica, &chain(replica, nodes).filter_map(holding).collect())?;
-    // A restart from an append-only file gives a new replication ID, although it loses nothing.
-    let has_restarted_whole = sign == LastCopy::OtherHistory && master.is_some_and(|it| it.is_durable);
-    (nodes.get(&replica)?.may_have_keys() && !has_restarted_whole).then_some(sign)
+    nodes.get(&replica)?.may_have_keys().then_some(sign)
 }
 
 /// Whether a master that answers seems to have lost writes which this replica still has. The next
@@ -128,7 +126,11 @@ pub fn last_copy(replica: NodeId, nodes: &Sightings) -> Option<LastCopy> {
 /// newest count, because the operator will promote the one that is named.
 pub fn is_ahead_of_master(replica: NodeId, nodes: &Sightings) -> bool {
     let is_ahead = |id: &NodeId| {
-        let has_sign = matches!(last_copy(*id, nodes), Some(LastCopy::FewerKeys | LastCopy::OtherHistory));
+        let has_sign = match last_copy(*id, nodes) {
+            // A restart from an append-only file gives a new replication ID, and loses nothing.
+            Some(LastCopy::OtherHistory) => !nodes.get(&leader(*id, nodes)).is_some_and(|it| it.is_durable),
+            sign => sign == Some(LastCopy::FewerKeys),
+        };
         has_sign && nodes[id].holding.keys.is_some() && !awaits_first_copy(*id, nodes)
     };
     // Offsets keep growing across failovers, and are 0 after a start from an append-only file.

@@ -51,9 +51,13 @@ pub(crate) fn spare_last_copy(survey: &Survey, step: Step, consent: Consent) -> 
         Danger::Empties(LastCopy::NoMaster) => {
             ("no master of its shard answers", format!("Start the master with its data. {}", rescue(&node)))
         }
-        Danger::Empties(_) => {
-            ("it has no link to its master, which may have lost them in a restart", rescue(&node))
-        }
+        Danger::Empties(_) => (
+            "it has no link to its master, which may have lost them in a restart",
+            format!(
+                "If the master has the right data, wait until the replica has synchronised. {}",
+                rescue(&node)
+            ),
+        ),
     };
     Err(failed(format!(
         "[ERR] This would empty the replica {node}, which may have the only copy of its keys: {why}.\n{advice}\n\
