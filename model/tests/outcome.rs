@@ -5,7 +5,7 @@ use std::sync::Arc;
 use slotproof_model::recipe::LastCopy;
 use slotproof_model::recipe::membership::{Consent, Danger, Manner, Role, Step, leave};
 use slotproof_model::recipe::outcome::{Cause, Goal, Intent, judge};
-use slotproof_model::recipe::sighting::{Sighting, Sightings, is_ahead_of_master};
+use slotproof_model::recipe::sighting::{Sighting, Sightings, hears_stranger, is_ahead_of_master};
 use slotproof_model::{NodeId, SLOTS, Slot, SlotSet};
 
 /// Two masters, and a replica of the first one.
@@ -233,4 +233,9 @@ fn only_the_newer_of_two_replicas_is_named_and_promoted() {
     assert_eq!([R, 4].map(|n| is_ahead_of_master(id(n), &nodes)), [true, false]);
     let dangers = [R, 4].map(|n| Step::Failover(id(n), Manner::Takeover).danger(&nodes, Consent::Spare));
     assert_eq!(dangers, [None, Some(Danger::Overwrites(id(R)))]);
+}
+
+#[test]
+fn two_heartbeats_that_no_member_has_sent_show_a_stranger() {
+    assert_eq!([9, 11, 12].map(|received| hears_stranger(10, received)), [false, false, true]);
 }

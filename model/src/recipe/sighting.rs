@@ -164,3 +164,10 @@ pub fn awaits_first_copy(replica: NodeId, nodes: &Sightings) -> bool {
         _ => is_steady || own.was_never_linked && has_lead,
     }
 }
+
+/// Whether a node that no member knows sends heartbeats. It may be a forgotten master with a last
+/// copy. The numbers are sums over all members, and `sent` is counted over the longer time.
+pub fn hears_stranger(sent: u64, received: u64) -> bool {
+    // One heartbeat may have been on its way when the count began.
+    received.saturating_sub(sent) > 1
+}

@@ -4,13 +4,13 @@
 use std::io;
 use std::time::Duration;
 
+use slotproof_model::recipe::sighting::hears_stranger;
+
 use super::{Survey, failed, within};
 use crate::admin::observe::Reading;
 
 /// How long the heartbeats are counted.
 const WINDOW: Duration = Duration::from_secs(4);
-/// The surplus that shows a stranger. One heartbeat may have been on its way at the start.
-const SURPLUS: i128 = 2;
 
 /// The risk that remains when slots without an owner are assigned.
 pub(crate) const UNSEEN: &str = "If the cluster has forgotten a master of these slots (CLUSTER FORGET), its keys will be \
@@ -23,8 +23,10 @@ pub(crate) fn none_runs(survey: &mut Survey) -> io::Result<()> {
     // own heartbeats make no surplus.
     let sent = heartbeats(survey, "sent")?;
     let received = heartbeats(survey, "received")?;
-    let has_surplus =
-        || Ok(heartbeats(survey, "received")? - received >= heartbeats(survey, "sent")? - sent + SURPLUS);
+    let has_surplus = || {
+        let received = heartbeats(survey, "received")?.saturating_sub(received);
+        Ok(hears_stranger(heartbeats(survey, "sent")?.saturating_sub(sent), received))
+    };
     match within(WINDOW, has_surplus)? {
         false => Ok(()),
         true => Err(failed(
@@ -36,12 +38,12 @@ pub(crate) fn none_runs(survey: &mut Survey) -> io::Result<()> {
     }
 }
 
-fn heartbeats(survey: &mut Survey, direction: &str) -> io::Result<i128> {
-    let mut sum = 0;
+fn heartbeats(survey: &mut Survey, direction: &str) -> io::Result<u64> {
+    let mut sum = 0u64;
     for member in &mut survey.members {
         let reading = Reading::take(&mut member.peer)?;
         for kind in ["ping", "meet"] {
-            sum += i128::from(
+            sum = sum.saturating_add(
                 reading.number(&format!("cluster_stats_messages_{kind}_{direction}")).unwrap_or(0),
             );
         }
