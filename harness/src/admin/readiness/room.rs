@@ -232,16 +232,18 @@ impl Filling {
         let mut full = None;
         let mut levels = std::mem::take(&mut self.levels);
         levels.retain_mut(|level| {
-            let now = survey.peer(&level.node).and_then(|peer| Reading::take_sections(peer, &["memory"]));
-            let Ok(Some(Memory { used, limit, has_maxmemory: true })) = now.map(|now| now.memory()) else {
-                return false;
-            };
+            let now = survey.peer(&level.node).and_then(|peer| Reading::take_sections(peer, &["memory", "stats"]));
+            let Ok(now) = now else { return false };
+            let Some(Memory { used, limit, has_maxmemory: true }) = now.memory() else { return false };
+            // The eviction of a large value leaves the node far below its limit.
+            let has_evicted = self.evicted.is_some_and(|(node, keys)| node == level.node && now.evicted_keys() > Some(keys));
             let growth = used.saturating_sub(std::mem::replace(&mut level.used, used));
             // The next batch can have twice as many keys. A node that evicts stays just below its limit.
             let next = growth.min(MAX_BATCH).saturating_mul(3).max(limit / 100);
-            if used.saturating_add(next) > limit && self.rest_fits(survey, level, limit) != Some(true) {
+            if has_evicted || used.saturating_add(next) > limit && self.rest_fits(survey, level, limit) != Some(true) {
                 let (name, used, limit) = (survey.called(&level.node), bytes(used), bytes(limit));
-                let text = format!("{name} uses {used} of {limit} (maxmemory), and further keys may not fit. Raise maxmemory there");
+                let trouble = if has_evicted { "has evicted keys, so further ones" } else { "further keys" };
+                let text = format!("{name} uses {used} of {limit} (maxmemory), and {trouble} may not fit. Raise maxmemory there");
                 full = Some(Reason { weight: Weight::Obstacle, lack: Lack::Room, node: level.node, text });
             }
             true
@@ -260,7 +262,8 @@ impl Filling {
         if self.evicted.is_some_and(|(_, before)| reading.evicted_keys() != Some(before)) {
             return Some(false);
         }
-        if level.used > level.expected {
+        // An outdated estimate would cost keys at a node that evicts. Any other one just refuses.
+        if level.used > level.expected || reading.evicts() == Some(true) {
             let arrived = measured(target, &reading, slots, AGAIN).ok()?;
             let needed = still_needed(survey.peer(from).ok()?, slots, &arrived, AGAIN).ok()?;
             level.expected = level.used.saturating_add(with_margin(needed));
