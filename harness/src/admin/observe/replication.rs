@@ -43,11 +43,21 @@ impl Reading {
 
     /// Returns the addresses that the readers of its stream announce. A backup announces no port.
     pub(crate) fn replica_addresses(&self) -> Vec<String> {
-        let address = |line: &str| {
-            let part = |name| line.split(',').find_map(|part| part.strip_prefix(name));
-            Some(format!("{}:{}", part("ip=")?, part("port=").filter(|port| *port != "0")?))
-        };
-        (0..).map_while(|n| self.field(&format!("slave{n}"))).filter_map(address).collect()
+        self.readers().filter_map(address_in).collect()
+    }
+
+    /// Whether this master is known not to count a replica for `min-replicas-to-write`: all that it
+    /// counts have a smaller lag.
+    pub(crate) fn disregards(&self, replica: &str) -> bool {
+        let lag = |line| part_of(line, "lag=")?.parse::<u64>().ok();
+        let own = self.readers().find(|line| address_in(line).as_deref() == Some(replica)).and_then(lag);
+        let online = self.readers().filter(|line| part_of(line, "state=") == Some("online"));
+        let better = online.filter_map(lag).filter(|other| Some(*other) < own).count();
+        self.number("min_slaves_good_slaves").is_some_and(|good| better as u64 >= good)
+    }
+
+    fn readers(&self) -> impl Iterator<Item = &str> {
+        (0..).map_while(|n| self.field(&format!("slave{n}")))
     }
 
     /// Returns the end of the node's own stream.
@@ -75,4 +85,12 @@ impl Reading {
         holding.position = self.field("master_replid").map(String::from).zip(self.offset());
         holding
     }
+}
+
+fn part_of<'a>(line: &'a str, name: &str) -> Option<&'a str> {
+    line.split(',').find_map(|part| part.strip_prefix(name))
+}
+
+fn address_in(line: &str) -> Option<String> {
+    Some(format!("{}:{}", part_of(line, "ip=")?, part_of(line, "port=").filter(|port| *port != "0")?))
 }

@@ -62,11 +62,7 @@ pub fn del_node_with(
 fn find_forgotten(survey: &mut Survey, node: &str) -> Option<String> {
     let mut addresses = vec![node.to_string()];
     for master in survey.members.iter_mut().filter(|m| m.is_master()) {
-        let reading = Reading::take(&mut master.peer).unwrap_or_default();
-        for link in (0..).map_while(|n| reading.field(&format!("slave{n}"))) {
-            let value = |key| link.split(',').find_map(|it| it.strip_prefix(key)).unwrap_or_default();
-            addresses.push(format!("{}:{}", value("ip="), value("port=")));
-        }
+        addresses.extend(Reading::take(&mut master.peer).unwrap_or_default().replica_addresses());
     }
     addresses.into_iter().filter(|address| survey.find(address).is_none()).find(|address| {
         Member::at(address, &survey.access).is_ok_and(|it| {

@@ -100,6 +100,7 @@ impl Check<'_> {
             );
         }
         match master.reading.number("min_slaves_good_slaves") {
+            _ if master.reading.disregards(&leaver.address) => Ok(()),
             Some(good @ 1..) if leaver.reading.is_linked_to(&master.reading) => {
                 self.has_enough_replicas(master, Some(good as usize - 1))
             }
