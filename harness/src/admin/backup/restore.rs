@@ -52,13 +52,16 @@ pub fn restore(
         run.narrow_to(console, &survey, &Vec::from_iter(survey.addresses().into_keys()))
             .map_err(unchanged)?;
         let mut target = Target::open(&mut survey, &contents).map_err(unchanged)?;
-        has_no_other_keys(console, entry, &contents, &mut target).map_err(unchanged)?;
+        let may_have_drafts = has_no_other_keys(console, entry, &contents, &mut target).map_err(unchanged)?;
 
         let unfinished = |e| {
             failed(format!(
                 "the restore is not complete: {e}\nRemove the cause, and run the same command again"
             ))
         };
+        if may_have_drafts {
+            target.sum(|master| for_drafts(master, "UNLINK")).map_err(unfinished)?;
+        }
         let found = fill(console, &survey, &contents, &mut target).map_err(unfinished)?;
         layout.is_unchanged(&survey).map_err(unfinished)?;
         for absent in &survey.absent {
@@ -72,24 +75,29 @@ pub fn restore(
     })
 }
 
+/// Fails if the cluster has keys that the backup lacks. Returns whether it may have drafts.
 fn has_no_other_keys(
     console: &mut dyn Console,
     entry: &str,
     contents: &Contents<'_>,
     target: &mut Target,
-) -> io::Result<()> {
+) -> io::Result<bool> {
     let size = |master: &mut Master| master.peer.count(&["DBSIZE"]);
-    if target.sum(size)? == 0 {
-        return Ok(());
+    let present = target.sum(size)?;
+    if present == 0 {
+        return Ok(false);
     }
     let advice = format!(
         "A restore needs an empty cluster. This deletes all its keys: slotproof cluster call --only-masters {} FLUSHALL",
         quote(entry)
     );
     let equal = compare(console, "Comparing the keys that the cluster has", contents, target, &advice)?.equal;
+    if present == equal {
+        return Ok(false);
+    }
     let known = equal + target.sum(|master| for_drafts(master, "EXISTS"))?;
     if target.sum(size)? <= known {
-        return Ok(());
+        return Ok(true);
     }
     // DBSIZE also counts keys that have expired, and SCAN may return a key twice.
     let living = target.sum(|master| {
@@ -100,7 +108,7 @@ fn has_no_other_keys(
         Ok(size(master)?.min(count))
     })?;
     match living.saturating_sub(known) {
-        0 => Ok(()),
+        0 => Ok(true),
         others => {
             Err(failed(format!("the cluster has {} that the backup lacks. {advice}", counted(others, "key"))))
         }
@@ -114,7 +122,6 @@ fn fill(
     target: &mut Target,
 ) -> io::Result<Compared> {
     let evicted = evictions(target)?;
-    target.sum(|master| for_drafts(master, "UNLINK"))?;
     for master in &mut target.masters {
         for text in master.missing_libraries(contents)? {
             let reply = master.peer.call(&[b"FUNCTION", &b"LOAD"[..], text])?;
