@@ -91,7 +91,7 @@ fn the_careless_script_of_the_tutorial_is_caught_and_the_careful_one_passes() ->
     Ok(())
 }
 
-/// The number of commits chooses the server, three commands and a share of their runs.
+/// The number of commits chooses the server, some commands and a share of their runs.
 #[test]
 #[ignore = "needs Valkey 9.1, Redis 8.8 and redis-server"]
 fn a_share_of_the_sweep_finds_nothing() -> io::Result<()> {
@@ -100,7 +100,7 @@ fn a_share_of_the_sweep_finds_nothing() -> io::Result<()> {
     let turn = seed_or(commits.and_then(|out| out.stdout.trim().parse().ok()).unwrap_or(0));
     let server = &[valkey(), redis_8(), Program::Redis, slotproof()][(turn % 4) as usize];
     let commands = [
-        "reshard,add-master,failover",
+        "reshard,add-master,failover,plan-fix",
         "reshard-atomic,create,del-replica",
         "rebalance,del-master,restore",
         "replace,fix,add-replica",

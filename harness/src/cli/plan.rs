@@ -36,7 +36,7 @@ Exit status:
 const NOT_FINISHED: u8 = 3;
 
 /// The options of `cluster fix`, each with what it does that a planned repair does not.
-const OF_FIX: [(&str, Option<&str>); 8] = [
+const OF_FIX: [(&str, Option<&str>); 9] = [
     ("search_multiple_owners", None),
     ("timeout", None),
     ("pipeline", None),
@@ -44,6 +44,7 @@ const OF_FIX: [(&str, Option<&str>); 8] = [
     ("replace", Some("destroys the value that clients do not get, if a key has two")),
     ("take_misplaced", Some("destroys the value that clients get, if a key has two")),
     ("fix_with_unreachable_masters", Some("gives the slots of a silent master to others. Its keys are lost")),
+    ("restore_kept", Some("restores the keys of kept journals, also those that clients have deleted")),
     ("node", Some("first introduces the nodes at their new addresses")),
 ];
 

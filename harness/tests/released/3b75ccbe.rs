@@ -162,6 +162,30 @@ fn the_journal_restores_its_keys_and_a_kept_file_stays() -> io::Result<()> {
 
 #[test]
 #[ignore = "needs redis-server 7.0"]
+fn a_planned_repair_reads_journals_too() -> io::Result<()> {
+    let cluster = after_failover("batch", TARGET, REPLICA)?;
+    let plan = |options: &[&str], status, text| {
+        let mut command = Command::new(tool());
+        command.args(["plan", &cluster.nodes[REPLICA].address(), "fix"]).args(options);
+        let output = command.env("XDG_STATE_HOME", cluster.dir()).output()?;
+        let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        assert!(output.status.code() == Some(status) && said.contains(text), "{said}");
+        io::Result::Ok(())
+    };
+    // A planned repair does not begin while the source names a master that is gone.
+    let (source, successor) = (&cluster.nodes[SOURCE], &cluster.nodes[REPLICA]);
+    source.ask(&format!("CLUSTER SETSLOT 15495 MIGRATING {}", successor.id()?))?;
+    place_journal(&cluster, "batch", "journal")?;
+    plan(&[], 1, "may lack the keys in")?;
+    plan(&["--yes"], 0, "[OK] The cluster is in order.")?;
+    has_keys(successor, "{a}", &KEYS)?;
+    successor.ask("FLUSHALL")?;
+    place_journal(&cluster, "batch", "kept")?;
+    plan(&["--yes"], 3, "--restore-kept")
+}
+
+#[test]
+#[ignore = "needs redis-server 7.0"]
 fn a_kept_file_restores_its_keys_on_request() -> io::Result<()> {
     let cluster = after_failover("batch", TARGET, REPLICA)?;
     fix_and_remove(&cluster, &["--restore-kept"], &place_journal(&cluster, "batch", "kept")?)?;

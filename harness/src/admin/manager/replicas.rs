@@ -92,7 +92,7 @@ pub(crate) fn stale_marks(survey: &Survey) -> Vec<StaleMarks> {
 }
 
 /// Like [`stale_marks`], after replicas have had time to apply the last SETSLOT of their masters.
-fn lasting_marks(survey: &Survey) -> io::Result<Vec<StaleMarks>> {
+pub(crate) fn lasting_marks(survey: &Survey) -> io::Result<Vec<StaleMarks>> {
     let mut marks = stale_marks(survey);
     if !marks.is_empty() {
         within(AGREEMENT, || {

@@ -88,6 +88,11 @@ impl Survey {
         self.members.iter().map(|member| (member.id, member.address())).collect()
     }
 
+    /// Whether one of these nodes is a member, or in the view of one.
+    pub(crate) fn knows_any(&self, nodes: &[NodeId]) -> bool {
+        nodes.iter().any(|id| self.members.iter().any(|it| it.id == *id || it.seen(id).is_some()))
+    }
+
     /// Returns the members that are in a shard with one of these nodes, which need not answer.
     pub(crate) fn shards_of(&self, nodes: &[NodeId]) -> Addresses {
         let links = Vec::from_iter(self.roles().into_iter().filter_map(|it| Some([it.id, it.master?])));

@@ -5,8 +5,6 @@
 
 use std::io;
 
-use slotproof_model::NodeId;
-
 use crate::admin::manager::{Console, Survey, counted, doubt, failed, quote};
 use crate::admin::reshard::{Kept, short};
 
@@ -20,12 +18,10 @@ pub(super) fn read_back(
     survey: &Survey,
     may_revive: bool,
 ) -> io::Result<Vec<String>> {
-    let is_known =
-        |id: &NodeId| survey.members.iter().any(|member| member.id == *id || member.seen(id).is_some());
     let mut doubts = Vec::new();
     for kept in Kept::all(&|id| survey.masters().any(|master| master.id == *id)) {
         match kept {
-            Ok(kept) if kept.shard().iter().any(is_known) => {
+            Ok(kept) if survey.knows_any(kept.shard()) => {
                 doubts.extend(settle(console, survey, &kept, may_revive)?)
             }
             Ok(_) => {}

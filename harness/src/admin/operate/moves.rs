@@ -334,7 +334,11 @@ pub(super) fn resume_journals(
     }
     let mut operator = survey.operator()?;
     let ended = operator.resume_journals(may_lag);
-    doubts.extend(operator.take_doubts());
+    for text in operator.take_doubts() {
+        // No later run finds this out again, and an error may end this one before its verdict.
+        console.say(format_args!("[WARNING] {text}."));
+        doubts.push(text);
+    }
     show_warnings(console, &mut operator);
     ended
 }

@@ -6,12 +6,15 @@ use std::ops::ControlFlow;
 use slotproof_model::recipe::outcome::Goal;
 
 use super::change;
+use super::kept::{read_back, with_doubts};
+use super::moves::resume_journals;
+use crate::admin::manager::replicas::close_stale_marks;
 use crate::admin::manager::{self, Console, Survey, accepted, quote};
 use crate::admin::planner::{Limits, Sight, examine};
 use crate::admin::reshard::{Access, Gathered, Keep, Transport};
 
 /// The greatest number of rounds in which a cluster is examined and repaired.
-const MAX_ROUNDS: usize = 4;
+const MAX_ROUNDS: usize = 5;
 
 /// Repairs the cluster as planned, and repeats this until nothing is wrong.
 ///
@@ -27,7 +30,9 @@ pub fn carry_out(
     change(console, |console, run| {
         run.begin_with_all(console, &Survey::take(entry, access)?)?;
         run.require(Goal::InOrder);
-        repair(console, entry, access, limits, yes).map(|()| "The cluster is in order.".into())
+        let mut doubts = Vec::new();
+        let ended = repair(console, entry, access, limits, yes, &mut doubts);
+        with_doubts(ended, &doubts).map(|()| "The cluster is in order.".into())
     })
 }
 
@@ -36,20 +41,36 @@ fn repair(
     entry: &str,
     access: &Access,
     limits: &Limits,
-    yes: bool,
+    mut yes: bool,
+    doubts: &mut Vec<String>,
 ) -> io::Result<()> {
-    for round in 0..MAX_ROUNDS {
+    let mut has_read_journals = false;
+    for _ in 0..MAX_ROUNDS {
         let (mut survey, repair) = examine(entry, access, limits, Sight::MayOpenSlots)?;
-        console.say(format_args!("{repair}"));
+        // The keys of a journal can be delivered only while their slot is open.
+        if repair.strangers.is_empty()
+            && repair.new_masters.is_empty()
+            && !std::mem::replace(&mut has_read_journals, true)
+            && resume_journals(console, &survey, false, doubts)?
+        {
+            continue;
+        }
         if repair.is_healthy() {
+            close_stale_marks(console, &mut survey)?;
+            doubts.extend(read_back(console, &survey, false)?);
+            if doubts.is_empty() {
+                console.say(format_args!("{repair}"));
+            }
             return Ok(());
         }
+        console.say(format_args!("{repair}"));
         if !repair.is_whole() {
             return Err(io::Error::other(
                 "not everything can be repaired like this: slotproof cluster fix does what it can",
             ));
         }
-        if round == 0 && !accepted(console, yes, "Send these commands? (type 'yes' to accept): ")? {
+        yes = yes || accepted(console, false, "Send these commands? (type 'yes' to accept): ")?;
+        if !yes {
             return Err(io::Error::other("nothing was done"));
         }
         if !repair.strangers.is_empty() {
@@ -66,6 +87,7 @@ fn repair(
                 let (mut done, how) = (Gathered::default(), (Keep::Both, Transport::Migrate));
                 let mut observer = |_: &_, _| ControlFlow::Continue(());
                 let ended = operator.repair(slot.into(), &treatment.steps, how, &mut done, &mut observer);
+                doubts.extend(operator.take_doubts());
                 let error = match (ended, done.left.into_values().next()) {
                     (Ok(_), None) => continue,
                     (Ok(_), Some(values)) => {

@@ -25,7 +25,7 @@ use crate::admin::manager::masterless::{self, Promotion};
 use crate::admin::manager::shell::quote;
 use crate::admin::manager::{self, Health, Survey, counted};
 use crate::admin::readiness::Receiver;
-use crate::admin::reshard::Access;
+use crate::admin::reshard::{Access, Kept};
 pub(crate) use checked::{CheckedRepair, Checker};
 use search::{Executor, Found, NEEDED, Patient};
 use shell::{Routes, redis_cli};
@@ -73,6 +73,8 @@ pub struct Repair {
     pub hidden_keys: Vec<String>,
     /// What is wrong with slots, and the commands that repair it.
     pub treatments: Vec<Treatment>,
+    /// A sentence for each problem that has no commands for a shell, such as keys in a journal.
+    pub without_commands: Vec<String>,
     #[serde(skip)]
     pub(crate) strangers: Vec<(NodeId, NodeId)>,
     #[serde(skip)]
@@ -86,11 +88,14 @@ impl Repair {
             && self.promotions.is_empty()
             && self.hidden_keys.is_empty()
             && self.treatments.is_empty()
+            && self.without_commands.is_empty()
     }
 
     /// Whether a repair was found for everything.
     pub fn is_whole(&self) -> bool {
-        self.hidden_keys.is_empty() && self.treatments.iter().all(|t| !t.commands.is_empty())
+        self.hidden_keys.is_empty()
+            && self.without_commands.is_empty()
+            && self.treatments.iter().all(|t| !t.commands.is_empty())
     }
 }
 
@@ -100,7 +105,18 @@ impl Repair {
 /// # Errors
 /// When a node does not answer, or the cluster was never finished.
 pub fn plan_repair(entry: &str, access: &Access, limits: &Limits) -> io::Result<Repair> {
-    examine(entry, access, limits, Sight::ReadOnly).map(|(_, repair)| repair)
+    let (survey, mut repair) = examine(entry, access, limits, Sight::ReadOnly)?;
+    if repair.is_healthy() {
+        let marks = manager::replicas::lasting_marks(&survey)?;
+        repair.without_commands.extend(marks.iter().map(|it| format!("The {}", it.text)));
+    }
+    for journal in Kept::all(&|_| false).into_iter().flatten().filter(|it| survey.knows_any(it.shard())) {
+        let slot = journal.slot();
+        // Closing the slot would keep the journal from being delivered.
+        repair.treatments.retain(|it| it.set.iter().all(|other| u16::from(other) != slot));
+        repair.without_commands.push(format!("Slot {slot} may lack the keys in {:?}", journal.path));
+    }
+    Ok(repair)
 }
 
 /// What may be sent to a master that hides keys.
@@ -320,6 +336,9 @@ impl fmt::Display for Repair {
                 quote(&self.entry),
                 manager::misplaced::FOUND_AGAIN
             )?;
+        }
+        for text in &self.without_commands {
+            write!(f, "\n\n{text}.\n    Use slotproof cluster fix {} for that.", quote(&self.entry))?;
         }
         for t in &self.treatments {
             let count = counted(t.set.len(), "slot");

@@ -146,6 +146,7 @@ impl<'a> Setting<'a> {
         let line = match self.options.cli {
             _ if !self.options.program.is_empty() => return Some(self.options.program.clone()),
             true => format!("{{cli}} --cluster {} --cluster-yes", subject.line_of_cli()?),
+            false if subject == Subject::PlanFix => format!("{{tool}} plan {}", subject.line_of_tool()?),
             false => format!("{{tool}} cluster {}", subject.line_of_tool()?),
         };
         Some(start.with_login(&line))

@@ -304,7 +304,7 @@ impl Run<'_> {
             return Ok(());
         }
         self.note(&format!("{:?}{}", self.seen.losses, self.nodes.cluster.views()))?;
-        let moves_keys = subject.moves_slot() || subject == Subject::Fix;
+        let moves_keys = subject.moves_slot() || subject.repairs();
         if has_program && moves_keys && self.setting.tests_tool() && !self.seen.has_succeeded() {
             // The tool's journal is a copy too, and its manual asks for this repair.
             let entry = name(self.nodes.answering().next().unwrap_or(Role::Third));

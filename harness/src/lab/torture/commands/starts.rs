@@ -79,7 +79,7 @@ impl Start {
 
     /// Whether nothing in this state is a reason to refuse the command.
     pub(super) fn is_healthy_for(self, subject: Subject) -> bool {
-        use Subject::{AddMaster, AddReplica, DelMaster, DelReplica, Failover, Fix, Reshard, Restore};
+        use Subject::{AddMaster, AddReplica, DelMaster, DelReplica, Failover, Reshard, Restore};
         match self {
             Self::Healthy
             | Self::DefaultFiles
@@ -91,9 +91,11 @@ impl Start {
                 matches!(subject, AddMaster | AddReplica | DelMaster | DelReplica | Failover)
             }
             Self::UnlikeSettings | Self::UnlikeUsers => {
-                subject.moves_slot() || matches!(subject, AddMaster | DelMaster | DelReplica | Fix | Restore)
+                subject.moves_slot()
+                    || subject.repairs()
+                    || matches!(subject, AddMaster | DelMaster | DelReplica | Restore)
             }
-            Self::KilledReshard => matches!(subject, Reshard | Fix),
+            Self::KilledReshard => subject == Reshard || subject.repairs(),
             Self::RestartedMaster | Self::ForgottenMaster | Self::RemovedMaster => false,
         }
     }
@@ -174,7 +176,7 @@ pub(super) fn prepare(nodes: &mut Nodes, setting: &Setting<'_>, case: &Case) -> 
         }
         keys.overwrite(nodes)?;
     }
-    if case.subject == Subject::Fix || case.start == Start::KilledReshard {
+    if case.subject.repairs() || case.start == Start::KilledReshard {
         nodes.node(Target).ask(&format!("CLUSTER SETSLOT 0 IMPORTING {}", nodes.id(Source)))?;
         nodes.node(Source).ask(&format!("CLUSTER SETSLOT 0 MIGRATING {}", nodes.id(Target)))?;
         keys.move_some(nodes)?;

@@ -28,6 +28,8 @@ pub(super) enum Subject {
     Rebalance,
     /// Slot 0 is open, with keys at both masters, and is closed.
     Fix,
+    /// The same slot is closed by `plan fix --yes`.
+    PlanFix,
     /// The source's replica replaces the source.
     Failover,
     /// The new node takes the place of the source.
@@ -58,7 +60,7 @@ impl Subject {
                 "rebalance {third} --weight {source-id}=5460 {target-id}=5462 {third-id}=5462 \
                  --threshold 0.001 --accept-crashes --yes"
             }
-            Self::Fix => "fix {third} --yes",
+            Self::Fix | Self::PlanFix => "fix {third} --yes",
             Self::Failover => "failover {source-replica}",
             Self::Replace => "replace {source} {new} --accept-crashes --yes",
             Self::Restore => "restore {third} {dir}/backup",
@@ -87,11 +89,15 @@ impl Subject {
 
     /// Whether `slotproof plan` has a verdict about crashes during this command.
     pub(super) fn has_plan(self) -> bool {
-        !matches!(self, Self::Create | Self::Fix | Self::Restore | Self::Other)
+        !matches!(self, Self::Create | Self::Fix | Self::PlanFix | Self::Restore | Self::Other)
     }
 
     pub(super) fn moves_slot(self) -> bool {
         matches!(self, Self::Reshard | Self::ReshardAtomic | Self::Rebalance)
+    }
+
+    pub(super) fn repairs(self) -> bool {
+        matches!(self, Self::Fix | Self::PlanFix)
     }
 
     pub(super) fn roles(self) -> Vec<Role> {
@@ -134,7 +140,7 @@ impl Subject {
             Self::DelReplica => line(SourceReplica).is_none(),
             Self::DelMaster => line(New).is_none() && !follows(NewReplica, New),
             Self::Reshard | Self::ReshardAtomic | Self::Rebalance => owns(Target) && is_closed,
-            Self::Fix => is_covered && is_closed,
+            Self::Fix | Self::PlanFix => is_covered && is_closed,
             Self::Failover => owns(SourceReplica),
             Self::Replace => line(New).is_some() && line(Source).is_none(),
             Self::Restore | Self::Other => true,
