@@ -94,3 +94,18 @@ fn part_of<'a>(line: &'a str, name: &str) -> Option<&'a str> {
 fn address_in(line: &str) -> Option<String> {
     Some(format!("{}:{}", part_of(line, "ip=")?, part_of(line, "port=").filter(|port| *port != "0")?))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::admin::manager::info::Info;
+    use crate::admin::resp::Value;
+
+    #[test]
+    fn only_a_replica_behind_all_good_ones_is_disregarded() {
+        let text = "min_slaves_good_slaves:1\r\nslave0:ip=a,port=1,state=online,lag=1\r\n\
+                    slave1:ip=b,port=1,state=online,lag=20\r\n";
+        let master = Reading { info: Info::of(&Value::Bulk(text.into())), ..Reading::default() };
+        assert_eq!(["a:1", "b:1", "c:1"].map(|replica| master.disregards(replica)), [false, true, false]);
+    }
+}

@@ -232,7 +232,7 @@ impl Filling {
         let mut full = None;
         let mut levels = std::mem::take(&mut self.levels);
         levels.retain_mut(|level| {
-            let now = survey.peer(&level.node).and_then(|peer| Reading::take_sections(peer, &["memory", "stats"]));
+            let now = survey.peer(&level.node).and_then(Reading::of_info);
             let Ok(now) = now else { return false };
             let Some(Memory { used, limit, has_maxmemory: true }) = now.memory() else { return false };
             // The eviction of a large value leaves the node far below its limit.
@@ -242,8 +242,8 @@ impl Filling {
             let next = growth.min(MAX_BATCH).saturating_mul(3).max(limit / 100);
             if has_evicted || used.saturating_add(next) > limit && self.rest_fits(survey, level, limit) != Some(true) {
                 let (name, used, limit) = (survey.called(&level.node), bytes(used), bytes(limit));
-                let trouble = if has_evicted { "has evicted keys, so further ones" } else { "further keys" };
-                let text = format!("{name} uses {used} of {limit} (maxmemory), and {trouble} may not fit. Raise maxmemory there");
+                let evicted = if has_evicted { ", has evicted keys" } else { "" };
+                let text = format!("{name} uses {used} of {limit} (maxmemory){evicted}, and further keys may not fit. Raise maxmemory there");
                 full = Some(Reason { weight: Weight::Obstacle, lack: Lack::Room, node: level.node, text });
             }
             true
