@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::harmful::{NO_MAJORITY, NOT_ON_DISK};
+use super::harmful::{NO_MAJORITY, NOT_ON_DISK, UNNOTICED};
 
 /// How often each kind of fault may happen in one run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
@@ -18,10 +18,6 @@ pub struct Faults {
 /// What only the worlds of an atomic migration have.
 pub(super) const REPLICATION_STREAM: &str =
     "the replication stream (a replica gets all keys of its master in one step)";
-
-/// What no command can notice, so that it reports success.
-const UNNOTICED: &str = "a master that loses keys before the command first reads it or after it last reads it, and \
-    another program that changes the same shard";
 
 /// What the worlds of a plan leave out.
 const NOT_IN_WORLDS: [&str; 8] = [

@@ -21,6 +21,9 @@ pub(super) const NO_MAJORITY: &str =
 pub(super) const NOT_ON_DISK: &str = "data that was not on disk: a power failure destroys it in any case";
 pub(super) const MISSED_BATCH: &str = "a command such as INCR that creates a key again at the successor of a target, before the journal has restored it";
 pub(super) const OLD_NOTE: &str = "a stale heartbeat of an earlier move of these slots, which can cost a slot on Redis 7.0.13 to 7.2.3 (H45)";
+/// What no command can notice, so that it reports success.
+pub(super) const UNNOTICED: &str = "a master that loses keys before the command first reads it or after it last reads it, and \
+    another program that changes the same shard";
 
 const ALL: &[&str] = &[
     LONE_MASTER,
@@ -35,6 +38,7 @@ const ALL: &[&str] = &[
     NOT_ON_DISK,
     MISSED_BATCH,
     OLD_NOTE,
+    UNNOTICED,
 ];
 
 /// Whether an entry of `not_tried` is one of these events. A count may follow it.
