@@ -414,7 +414,7 @@ fn a_slot_that_is_open_only_at_a_replica_is_found_and_closed() -> io::Result<()>
         line.to_string() + if line.contains("myself") { &mark } else { "" }
     })?;
     cluster.wait("the replica has a link", |c| Ok(field(&c.nodes[3], "master_link_status")? == "up"))?;
-    all_name(&cluster, &[CHECK], "slot 6000 is open at the replica")?;
+    all_name(&cluster, &[CHECK, "plan FROM fix"], "slot 6000 is open at the replica")?;
     tool_on(&cluster, "cluster fix FROM --yes")?.success()?;
     tool_on(&cluster, CHECK)?.success().map(drop)
 }

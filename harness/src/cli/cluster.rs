@@ -19,7 +19,7 @@ use super::{next, out};
 /// Time limit for one reply of a node, except for MIGRATE.
 const PATIENCE: Duration = Duration::from_secs(15);
 /// The exit status of a change that is complete, although data may be missing.
-const DATA_IN_DOUBT: u8 = 3;
+pub(super) const DATA_IN_DOUBT: u8 = 3;
 
 const STATUSES: &str = "\
 Exit status:

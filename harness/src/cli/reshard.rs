@@ -1,9 +1,13 @@
 //! The operator of the demo, as a separate process that can be killed.
 
 use std::process::ExitCode;
+use std::{fmt, io};
 
 use clap::Args;
+use slotproof::admin::manager::{Console, Progress, is_doubt};
+use slotproof::admin::operate::move_unplanned;
 
+use super::cluster::DATA_IN_DOUBT;
 use super::out;
 
 /// Finish open slots, then move slots to a node.
@@ -24,7 +28,7 @@ pub(crate) fn run(args: &Reshard) -> ExitCode {
         out::mistake(format_args!("--slots {:?} is not a list of ranges such as 0-99,200", args.slots));
         return ExitCode::from(2);
     };
-    match slotproof::admin::reshard::reshard(&args.entry, None, &args.to, &slots, |slot, keys| {
+    match move_unplanned(&mut Warnings, &args.entry, &args.to, &slots, |slot, keys| {
         out::line(format_args!("slot {slot} keys={keys}"))
     }) {
         Ok(moved) => {
@@ -35,8 +39,29 @@ pub(crate) fn run(args: &Reshard) -> ExitCode {
             ExitCode::SUCCESS
         }
         Err(e) => {
-            out::mistake(e);
-            ExitCode::FAILURE
+            out::mistake(&e);
+            if is_doubt(&e) { ExitCode::from(DATA_IN_DOUBT) } else { ExitCode::FAILURE }
         }
+    }
+}
+
+/// Keeps the standard output free for the lines that programs read.
+struct Warnings;
+
+impl Console for Warnings {
+    fn say(&mut self, text: fmt::Arguments<'_>) {
+        if text.to_string().starts_with("[WARNING]") {
+            out::aside(text);
+        }
+    }
+
+    fn ask(&mut self, _: &str) -> io::Result<String> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    fn progress(&mut self, _: &Progress<'_>) {}
+
+    fn stopped(&mut self) -> bool {
+        false
     }
 }

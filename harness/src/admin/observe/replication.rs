@@ -98,7 +98,7 @@ fn address_in(line: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::admin::manager::info::Info;
+    use crate::admin::reshard::info::Info;
     use crate::admin::resp::Value;
 
     #[test]

@@ -28,6 +28,7 @@ mod replace;
 mod run;
 mod slots;
 mod strategy;
+mod unplanned;
 mod watch;
 
 pub use add_node::add_node;
@@ -43,3 +44,5 @@ pub use replace::{ReplaceOptions, replace};
 pub(crate) use replace::{digest::read_keys, follow::synchronise};
 pub(crate) use run::Run;
 pub use strategy::MigrationOptions;
+#[doc(hidden)]
+pub use unplanned::move_unplanned;

@@ -51,7 +51,7 @@ pub(super) fn reshard(
     ));
     told(&replaced(gap));
     let status = second.as_mut().map(|process| process.wait()).transpose()?;
-    // The move is complete, and the command reports that a master has failed meanwhile.
+    // Status 3 reports the failed master. On a busy machine the command can end before the kill.
     if !status.is_some_and(|status| matches!(status.code(), Some(0 | 3))) {
         return Err(with_log(io::Error::other("the operator has failed")));
     }
