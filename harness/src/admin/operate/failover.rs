@@ -143,7 +143,12 @@ fn prepare(
     if old_votes::are_possible(survey.peer(&replica)?)? {
         old_votes::outwait(console, survey.peer(&replica)?)?;
     }
-    *survey = survey.again()?;
+    // Redis 7.0 tells of a new replica only in its regular heartbeats. Until then the master
+    // ignores its request, and the others refuse their votes.
+    within(SYNCHRONISATION, || {
+        *survey = survey.again()?;
+        go_on(console).map(|()| is_role_known(survey, replica))
+    })?;
     if let Some(absent) = survey.absent.iter().find(|it| it.id == master) {
         console.say(format_args!(
             "[WARNING] Only other nodes can tell whether slots of the master move: {}",
@@ -166,6 +171,14 @@ fn prepare(
     }
 }
 
+/// Whether each master that hears a replica knows whom it follows.
+fn is_role_known(survey: &Survey, replica: NodeId) -> bool {
+    let master = survey.member(&replica).and_then(|it| it.master);
+    let mut views = survey.masters().filter_map(|it| it.seen(&replica));
+    master.is_none()
+        || views.all(|seen| seen.master == master || seen.flags.any(Flags::PFAIL.with(Flags::FAIL)))
+}
+
 /// Without a link the replica may have none of the data, and still the offset of its master (H92).
 fn await_link(
     console: &mut dyn Console,
@@ -185,10 +198,7 @@ fn await_link(
         if !std::mem::replace(&mut is_waiting, true) {
             console.say(format_args!(">>> Waiting until {at} has the data of its master"));
         }
-        match console.stopped() {
-            true => Err(io::Error::new(io::ErrorKind::Interrupted, "stopped: the failover has not begun")),
-            false => Ok(false),
-        }
+        go_on(console).map(|()| false)
     })?;
     has_link.then_some(()).ok_or_else(|| {
         failed(format!(
@@ -196,6 +206,13 @@ fn await_link(
              requested. Run this command again when its INFO shows master_link_status:up"
         ))
     })
+}
+
+fn go_on(console: &mut dyn Console) -> io::Result<()> {
+    match console.stopped() {
+        true => Err(io::Error::new(io::ErrorKind::Interrupted, "stopped: the failover has not begun")),
+        false => Ok(()),
+    }
 }
 
 fn is_linked(replica: &mut Peer) -> io::Result<bool> {
