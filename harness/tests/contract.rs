@@ -4,7 +4,9 @@
 use std::{fmt, io};
 
 use slotproof::admin::manager::{Console, PlanFirst, Progress, Rebalance, Way, is_doubt};
-use slotproof::admin::operate::{MigrationOptions, del_node, failover, move_slots, rebalance};
+use slotproof::admin::operate::{
+    FixOptions, MigrationOptions, del_node, failover, fix_with, move_slots, rebalance,
+};
 use slotproof::admin::reshard::Access;
 use slotproof::admin::resp::Value;
 use slotproof::lab::cluster::{Cluster, Node, Program, wait_for};
@@ -202,5 +204,42 @@ fn the_slots_of_a_forgotten_master_that_runs_are_not_given_away() -> io::Result<
         refused(&["fix", &cluster.nodes[1].address(), "--yes"], "It may be a forgotten master");
         assert!(has_key(&cluster.nodes[0])?);
     }
+    Ok(())
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_write_while_a_move_is_taken_back_denies_success() -> io::Result<()> {
+    /// Deletes a key whenever keys have moved.
+    struct Deleting<'a>(&'a Node);
+
+    impl Console for Deleting<'_> {
+        fn say(&mut self, _: fmt::Arguments<'_>) {}
+
+        fn ask(&mut self, _: &str) -> io::Result<String> {
+            Ok("yes".into())
+        }
+
+        fn progress(&mut self, _: &Progress<'_>) {
+            self.0.connect().and_then(|mut it| it.call(&["DEL", &key_of(1, 1)])).expect("a reply");
+        }
+
+        fn stopped(&mut self) -> bool {
+            false
+        }
+    }
+
+    let (cluster, [entry, ..]) = with_replica(&slotproof())?;
+    let (source, target) = (&cluster.nodes[1], &cluster.nodes[2]);
+    source.ask(&format!("SET {} moved", key_of(1, 0)))?;
+    target.ask(&format!("CLUSTER SETSLOT 1 IMPORTING {}", source.id()?))?;
+    source.ask(&format!("CLUSTER SETSLOT 1 MIGRATING {}", target.id()?))?;
+    source.ask(&format!("MIGRATE 127.0.0.1 {} {} 0 60000", target.port, key_of(1, 0)))?;
+    let mut options = FixOptions::default();
+    options.take_back = true;
+    let error = fix_with(&mut Deleting(source), &entry, &Access::default(), &options, &Default::default())
+        .unwrap_err();
+    assert!(is_doubt(&error) && error.to_string().contains("Slot 1 may lack deletions"), "{error}");
+    assert!(has_key(source)?);
     Ok(())
 }

@@ -16,7 +16,7 @@ use super::misplaced;
 use super::moves::{step, stopped};
 use super::slots::SlotRepairs;
 use crate::admin::manager::{Console, MoveOptions, Survey, accepted, counted, failed, not_explored, set_of};
-use crate::admin::readiness::{Filling, Receiver};
+use crate::admin::readiness::{Filling, Receiver, count_writes};
 use crate::admin::reshard::{Gathered, Move, MoveStep, Operator, Transport};
 
 /// The decisions about the interrupted moves of one run of `fix`.
@@ -167,7 +167,20 @@ impl Halfway {
             return Err(stopped(survey, it, &MoveStep::Waiting, at));
         }
         let work = (&back, &*repair, Transport::MigrateOrCarry);
+        let writes = count_writes(operator.master(&it.from)?)?;
         let ended = slots.execute(console, survey, operator, work, &mut gathered, at);
+        // A client that deletes a key before it is back leaves no trace but this count.
+        match writes {
+            _ if gathered.keys == 0 => {}
+            Err(why) => console.say(format_args!(
+                "[WARNING] It is not known whether clients have deleted keys of slot {slot} that are back now: {why}."
+            )),
+            _ if operator.master(&it.from).and_then(count_writes).is_ok_and(|now| now == writes) => {}
+            _ => slots.doubts.push(format!(
+                "Slot {slot} may lack deletions and other changes of {}: clients wrote at {from} while the keys came back",
+                counted(gathered.keys, "key")
+            )),
+        }
         let error = match (ended, misplaced::left(&gathered.left)) {
             (Ok(Some(MoveStep::Closed)), _) if at.0 + 1 < at.1 => {
                 return Err(stopped(survey, it, &MoveStep::Closed, at));

@@ -231,6 +231,21 @@ impl Check<'_> {
     }
 }
 
+/// Counts the writes that a node has executed, also those without an effect. The commands that
+/// move keys do not count.
+pub(crate) fn count_writes(peer: &mut Peer) -> io::Result<Told<u64>> {
+    let counters = match Reading::take_sections(peer, &["commandstats"])?.info {
+        Ok(counters) => counters,
+        Err(why) => return Ok(Err(why)),
+    };
+    let names =
+        counters.executed_commands().filter(|name| !name.starts_with("restore") && *name != "migrate");
+    Ok(described(peer, names.collect())?.map(|commands| {
+        let writes = commands.iter().filter(|(_, categories)| categories.iter().any(|it| it == "@write"));
+        writes.filter_map(|(name, _)| counters.calls(name)).fold(0, u64::wrapping_add)
+    }))
+}
+
 fn has_no_functions(node: &Node) -> bool {
     node.reading.says("number_of_libraries", "0") || node.is_before(7)
 }

@@ -61,6 +61,15 @@ impl Info {
         })
     }
 
+    /// Returns how often a command has run, by the same section.
+    pub(crate) fn calls(&self, command: &str) -> Option<u64> {
+        self.field(&format!("cmdstat_{command}"))?
+            .split(',')
+            .find_map(|it| it.strip_prefix("calls="))?
+            .parse()
+            .ok()
+    }
+
     /// Returns the number of all keys in database 0. A node without keys has no line for it.
     pub(crate) fn keys(&self) -> usize {
         self.field("db0").and_then(keys_in).unwrap_or(0)
