@@ -282,9 +282,7 @@ impl Answer {
         };
         let unmet = if self.safe && self.complete { " So SAFE does not cover such a restart." } else { "" };
         let moved = match self.complete && !self.has_worlds() {
-            true => {
-                "also changes of keys that have just moved there. A target that saves snapshots saves one before it takes the slots"
-            }
+            true => "also to moved keys. A target that saves snapshots saves one before it takes the slots",
             false => "also keys that have just moved there. Set `appendonly yes` first",
         };
         Some(format!(

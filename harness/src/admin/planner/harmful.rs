@@ -22,8 +22,8 @@ pub(super) const NOT_ON_DISK: &str = "data that was not on disk: a power failure
 pub(super) const MISSED_BATCH: &str = "a command such as INCR that creates a key again at the successor of a target, before the journal has restored it";
 pub(super) const OLD_NOTE: &str = "a stale heartbeat of an earlier move of these slots, which can cost a slot on Redis 7.0.13 to 7.2.3 (H45)";
 /// What no command can notice, so that it reports success.
-pub(super) const UNNOTICED: &str = "a master that loses keys before the command first reads it or after it last reads it, and \
-    another program that changes the same shard";
+pub(super) const UNNOTICED: &str =
+    "a loss just before or after the command, or by another program that changes the same shard";
 
 const ALL: &[&str] = &[
     LONE_MASTER,
