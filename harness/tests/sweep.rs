@@ -91,6 +91,18 @@ fn the_careless_script_of_the_tutorial_is_caught_and_the_careful_one_passes() ->
     Ok(())
 }
 
+#[test]
+#[ignore = "needs Redis 8.8 and redis-server"]
+fn runs_that_have_shown_a_bug_pass() -> io::Result<()> {
+    for (server, case) in [
+        (redis_8(), "--commands fix,plan-fix --starts restarted-master --no-faults"),
+        (Program::Redis, "--commands replace --starts healthy --no-faults"),
+    ] {
+        sweep(&server, case, &[], 0)?;
+    }
+    Ok(())
+}
+
 /// The number of commits chooses the server, some commands and a share of their runs.
 #[test]
 #[ignore = "needs Valkey 9.1, Redis 8.8 and redis-server"]

@@ -1,6 +1,7 @@
 //! Refuses a change that may cost the last copy of a key, and says how to save that copy. A command
 //! and its plan both call this, and the model decides.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use slotproof_model::recipe::LastCopy;
 use slotproof_model::recipe::membership::{Consent, Danger, Step};
 use slotproof_model::recipe::sighting::{Sightings, awaits_first_copy, is_ahead_of_master, leader};
 
-use super::{Survey, failed, quote, within};
+use super::{Health, Survey, failed, quote, within};
 
 /// How long a replica that is new in its shard may take to show that it has no last copy.
 const FIRST_COPY_LIMIT: Duration = Duration::from_secs(60);
@@ -86,6 +87,15 @@ pub(crate) fn none_ahead(
          If the master has the right data, wait until the replica has synchronised",
         rescue(&replica)
     )))
+}
+
+/// Like [`none_ahead`], for the shards between which a repair may move slots. A replica of Redis 8
+/// deletes the keys of a slot that its master gives away, even without a link.
+pub(crate) fn none_ahead_of_repair(survey: &Survey, health: &Health) -> io::Result<()> {
+    let marks = health.open.iter().flat_map(|it| it.migrating.iter().chain(&it.importing));
+    let mut masters = BTreeSet::from_iter(marks.flat_map(|(at, other)| [*at, *other]));
+    masters.extend(health.shared.values().flatten());
+    none_ahead(survey, &survey.sight(&Vec::from_iter(masters)), |_| true)
 }
 
 /// Says how to keep the keys of a replica. Its own address serves `fix`, because the other nodes

@@ -33,7 +33,7 @@ use crate::admin::manager::jobs::{Job, Jobs};
 use crate::admin::manager::outside::{self, Outsider};
 use crate::admin::manager::replicas::close_stale_marks;
 use crate::admin::manager::{
-    Console, Health, JOINING, Member, MoveOptions, OpenSlot, Survey, counted, failed, introduce,
+    Console, Health, JOINING, Member, MoveOptions, OpenSlot, Survey, copies, counted, failed, introduce,
     left_unfinished, misplaced, moved, not_explored, wait_for_agreement, within,
 };
 use crate::admin::reshard::Access;
@@ -151,6 +151,7 @@ fn repair(
     if survey.masters().any(|m| hidden.at(&m.id).next().is_some()) {
         not_explored(console, "opening each slot for a moment, to find hidden keys");
     }
+    copies::none_ahead_of_repair(&survey, &health)?;
     let mut slots = SlotRepairs::new(how);
     if !unexplained.is_empty() {
         let shared: Vec<u16> = unexplained.iter().map(|(slot, _)| *slot).collect();

@@ -155,6 +155,7 @@ pub(crate) fn examine(
             absent.why
         )));
     }
+    manager::copies::none_ahead_of_repair(&survey, &health)?;
     let mut repair = Repair { entry: entry.into(), ..Repair::default() };
     if !health.strangers.is_empty() {
         meet(&mut repair, &mut survey, &health)?;
