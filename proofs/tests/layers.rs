@@ -277,6 +277,21 @@ fn the_tool_reads_info_through_one_module() {
     assert_eq!(BTreeSet::from_iter(outside), EXCEPTIONS.into(), "use observe::Reading");
 }
 
+/// `operate/destroy.rs` gets these commands from the model, after a fresh reading.
+#[test]
+fn the_tool_spells_out_no_command_that_empties_a_node() {
+    let empties = |source: &str| {
+        let code = code(source);
+        ["RESET", "REPLICATE", "REPLICAOF", "FAILOVER", "FLUSHALL", "FLUSHDB", "FLUSHSLOT"]
+            .iter()
+            .any(|word| code.contains(&format!("\"{word}\"")))
+    };
+    assert!(empties(r#"peer.command(&["CLUSTER", "RESET"])"#));
+    for file in Crate::read("harness").files.iter().filter(|file| file.name.starts_with("admin/")) {
+        assert!(!empties(&file.text), "{}: use destroy::send", file.name);
+    }
+}
+
 /// Returns the words of a source file that a pure function has no use for.
 fn impure(source: &str) -> Vec<String> {
     const WORDS: [&str; 8] =
