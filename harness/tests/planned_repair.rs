@@ -435,8 +435,8 @@ fn relay(client: TcpStream, to: u16, delayed: Arc<AtomicBool>, nodes: Arc<[Strin
 /// Runs a test for several states side by side, and reports all failures.
 fn each<'a>(states: impl Iterator<Item = &'a Left>, test: impl Fn(&Left) -> io::Result<()> + Sync) {
     // The tests of this file take turns. Too many nodes at a time would suspect each other.
-    static TURN: Mutex<()> = Mutex::new(());
-    let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
+    let turn = std::env::current_exe().and_then(std::fs::File::open).expect("this program");
+    turn.lock().expect("a lock");
     let (states, next) = (states.collect::<Vec<_>>(), AtomicUsize::new(0));
     let failures = Mutex::new(Vec::new());
     thread::scope(|scope| {
