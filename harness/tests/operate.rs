@@ -279,7 +279,7 @@ fn a_node_is_added_gets_slots_loses_them_and_is_deleted() -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "needs redis-server 7.0"]
+#[ignore = "long: 135 s, needs redis-server 7.0"]
 fn a_redis_node_is_added_gets_slots_loses_them_and_is_deleted() -> io::Result<()> {
     grow_balance_and_shrink(&theirs())?;
     grow_balance_and_shrink(&mixed())

@@ -282,7 +282,7 @@ fn every_change_of_a_live_cluster_is_planned() -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "needs redis-server 7.0"]
+#[ignore = "long: 15 s, needs redis-server 7.0"]
 fn every_change_of_a_redis_cluster_is_planned() -> io::Result<()> {
     plan_changes(&Program::Redis)
 }
@@ -325,7 +325,7 @@ fn a_plan_names_masters_that_lose_keys_in_a_restart() -> io::Result<()> {
 
 /// Two masters hold a key of a slot that the third one owns.
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 50 s"]
 fn misplaced_keys_are_brought_home_before_their_slot_moves() -> io::Result<()> {
     let cluster = started(&ours())?;
     cluster.form(3)?;
@@ -406,7 +406,7 @@ fn unsafe_moves_are_refused(
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 25 s"]
 fn moves_that_a_crash_makes_unsafe_are_refused() -> io::Result<()> {
     unsafe_moves_are_refused(
         &with_rules_of_redis(),

@@ -488,7 +488,7 @@ fn a_planned_repair_loses_no_key_in_any_state() {
 }
 
 #[test]
-#[ignore = "needs redis-server 7.0"]
+#[ignore = "long: 70 s, needs redis-server 7.0"]
 fn a_planned_repair_of_redis_loses_no_key() {
     planned(&Program::Redis, STATES.iter());
 }
@@ -554,7 +554,7 @@ fn redis_cli_loses_keys_in_some_states() {
 /// If the old owner hears of this before the next command arrives, it deletes these keys.
 /// `plan fix` gets the same delay, and must lose no key.
 #[test]
-#[ignore = "needs redis-cli 7.0 and redis-server 7.0"]
+#[ignore = "long: 50 s, needs redis-cli 7.0 and redis-server 7.0"]
 fn a_late_reply_makes_redis_cli_lose_keys() {
     each(STATES.iter().filter(|left| left.late.is_some()), |left| {
         let (out, lost) = repaired(&Program::Redis, left, redis_cli_fix, true)?;

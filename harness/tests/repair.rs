@@ -305,7 +305,7 @@ fn a_move_stopped_at_any_step_is_finished_by_fix_and_by_another_reshard() -> io:
 }
 
 #[test]
-#[ignore = "needs redis-server 7.0"]
+#[ignore = "long: 20 s, needs redis-server 7.0"]
 fn a_move_of_redis_stopped_at_any_step_is_finished_by_fix_and_by_another_reshard() -> io::Result<()> {
     interrupted(&theirs())?;
     interrupted(&mixed())

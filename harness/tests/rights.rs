@@ -247,7 +247,7 @@ fn a_hand_over_needs_the_listed_rights() -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 25 s"]
 fn a_move_key_by_key_needs_the_listed_rights() -> io::Result<()> {
     Stage::new(&slotproof(), "slotproof")?.try_key_by_key()
 }
@@ -259,7 +259,7 @@ fn valkey_needs_the_listed_rights() -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "needs Redis 8.8"]
+#[ignore = "long: 25 s, needs Redis 8.8"]
 fn redis_needs_the_listed_rights() -> io::Result<()> {
     Stage::new(&redis_8(), "redis")?.try_tool()
 }

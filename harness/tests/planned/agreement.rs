@@ -221,7 +221,7 @@ fn text_agrees(output: &Output, plan: &Json, worlds: &[&Json]) {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 15 s"]
 fn all_outputs_agree_on_each_kind_of_verdict() -> io::Result<()> {
     let safe = Case::of("valkey_version:8.0.2\r\n", "del-node R --crashes 2").agrees()?;
     assert!(safe["evidence"] == "explored" && safe["worlds"]["sampled"] != 0, "{safe}");

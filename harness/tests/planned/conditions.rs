@@ -64,7 +64,7 @@ fn safe_has_a_condition_if_the_file_can_lack_acknowledged_writes() -> io::Result
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 20 s"]
 fn a_replica_without_a_file_is_named_before_it_is_promoted() -> io::Result<()> {
     for has_file in [true, false] {
         let (entry, _) = described_with(3, &[0], OWN, move |node, request| match request {
