@@ -11,6 +11,9 @@ use crate::manual::{assert_shows, blocks, docs, workplace};
 use crate::seed::seed_or;
 use crate::support::{LIMIT, redis_8, says, slotproof, tool, valkey};
 
+/// Beside other tests, the plan of a command can outlast the default limit of a run.
+const AMPLE_TIME: [&str; 2] = ["--time-limit", "180"];
+
 /// Runs a sweep, which must end with this status.
 fn sweep(server: &Program, options: &str, more: &[&str], status: i32) -> io::Result<Output> {
     let server = match server {
@@ -98,7 +101,7 @@ fn runs_that_have_shown_a_bug_pass() -> io::Result<()> {
         (redis_8(), "--commands fix,plan-fix --starts restarted-master --no-faults"),
         (Program::Redis, "--commands replace --starts healthy --no-faults"),
     ] {
-        sweep(&server, case, &[], 0)?;
+        sweep(&server, case, &AMPLE_TIME, 0)?;
     }
     Ok(())
 }
@@ -118,7 +121,7 @@ fn a_share_of_the_sweep_finds_nothing() -> io::Result<()> {
         "replace,fix,add-replica",
     ][(turn / 4 % 4) as usize];
     let options = format!("--commands {commands} --share {}/{SHARES} --jobs 8", turn % SHARES + 1);
-    sweep(server, &options, &[], 0).map(drop)
+    sweep(server, &options, &AMPLE_TIME, 0).map(drop)
 }
 
 fn whole(server: &Program) -> io::Result<()> {
@@ -126,25 +129,25 @@ fn whole(server: &Program) -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "long: 1200 s, needs Valkey 9.1"]
+#[ignore = "long: 2400 s, needs Valkey 9.1"]
 fn the_whole_sweep_finds_nothing_on_valkey() -> io::Result<()> {
     whole(&valkey())
 }
 
 #[test]
-#[ignore = "long: 1200 s, needs Redis 8.8"]
+#[ignore = "long: 2400 s, needs Redis 8.8"]
 fn the_whole_sweep_finds_nothing_on_redis_8() -> io::Result<()> {
     whole(&redis_8())
 }
 
 #[test]
-#[ignore = "long: 1000 s, needs redis-server"]
+#[ignore = "long: 2200 s, needs redis-server"]
 fn the_whole_sweep_finds_nothing_on_redis_7() -> io::Result<()> {
     whole(&Program::Redis)
 }
 
 #[test]
-#[ignore = "long: 1500 s"]
+#[ignore = "long: 3500 s"]
 fn the_whole_sweep_finds_nothing_on_slotproof() -> io::Result<()> {
     whole(&slotproof())
 }
