@@ -147,7 +147,7 @@ fn prepare(
     // ignores its request, and the others refuse their votes.
     within(SYNCHRONISATION, || {
         *survey = survey.again()?;
-        go_on(console).map(|()| is_role_known(survey, replica))
+        if is_role_known(survey, replica) { Ok(true) } else { go_on(console).map(|()| false) }
     })?;
     if let Some(absent) = survey.absent.iter().find(|it| it.id == master) {
         console.say(format_args!(
