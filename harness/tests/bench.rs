@@ -81,7 +81,7 @@ fn bench_sweeps_commands_and_chosen_shapes() -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "needs Valkey 9.1 and Redis 8.8"]
+#[ignore = "long: 185 s, needs Valkey 9.1 and Redis 8.8"]
 fn no_shape_takes_a_quarter_more_memory_than_in_the_larger_peer() -> io::Result<()> {
     let mut contestants = vec![Contestant::slotproof(tool())?];
     for peer in [redis_8(), valkey()] {

@@ -103,7 +103,7 @@ fn several_processes_have_the_results_of_one() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 80 s"]
 fn several_processes_agree_on_small_worlds_of_all_families() {
     agree_on_worlds(4, 8_000);
 }

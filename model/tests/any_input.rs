@@ -297,7 +297,7 @@ fn nothing_that_comes_in_breaks_a_node() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 50 s"]
 fn nothing_breaks_a_node_in_many_runs() {
     quickcheck(2_000, 200, a_run_of_anything as fn(Vec<Any>) -> bool);
 }

@@ -324,7 +324,7 @@ fn ask_as_replica(server: &TestServer, dice: &mut Dice, rounds: usize) {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 40 s"]
 fn hostile_arguments_do_not_end_a_plain_server() {
     ask_everything(&["--proto-max-bulk-len", "1mb"], seed_or(1), 80);
 }

@@ -207,7 +207,7 @@ fn comparable(request: &str, reply: &str) -> String {
 }
 
 #[test]
-#[ignore = "needs redis-server"]
+#[ignore = "long: 45 s, needs redis-server"]
 fn random_requests_are_answered_as_by_redis() {
     for (seed, protocol, options) in [
         (1, "2", &[][..]),

@@ -189,7 +189,7 @@ fn a_reshard_with_the_rules_of_redis_outlives_its_source() -> io::Result<()> {
 
 /// If the target dies, a key that has just moved may be lost (H47).
 #[test]
-#[ignore = "needs redis-server 7.0"]
+#[ignore = "long: 60 s, needs redis-server 7.0"]
 fn a_reshard_of_redis_outlives_its_source() -> io::Result<()> {
     a_reshard_outlives(&[End::Source], &Program::Redis)
 }

@@ -23,7 +23,7 @@ fn a_cluster_of_valkey_becomes_one_of_slotproof() -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "needs Redis 8.8"]
+#[ignore = "long: 140 s, needs Redis 8.8"]
 fn a_cluster_of_redis_8_becomes_one_of_slotproof() -> io::Result<()> {
     becomes_slotproof(&redis_8(), "redis")
 }

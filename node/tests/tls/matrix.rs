@@ -212,7 +212,7 @@ impl Matrix {
 }
 
 #[test]
-#[ignore = "needs Valkey 9.1, Redis 8.8 and openssl"]
+#[ignore = "long: 85 s, needs Valkey 9.1, Redis 8.8 and openssl"]
 fn each_variant_at_each_place_of_a_chain() {
     Matrix::run(|matrix, maker| {
         for (section, places) in [("each place", &PLACES[..]), ("each authority", &PLACES[..2])] {
@@ -236,7 +236,7 @@ fn each_variant_at_each_place_of_a_chain() {
 }
 
 #[test]
-#[ignore = "needs Valkey 9.1, Redis 8.8 and openssl"]
+#[ignore = "long: 45 s, needs Valkey 9.1, Redis 8.8 and openssl"]
 fn each_name_below_each_constraint() {
     Matrix::run(|matrix, maker| {
         for (base, _) in variants("constraints") {
@@ -254,7 +254,7 @@ fn each_name_below_each_constraint() {
 }
 
 #[test]
-#[ignore = "needs Valkey 9.1, Redis 8.8 and openssl"]
+#[ignore = "long: 40 s, needs Valkey 9.1, Redis 8.8 and openssl"]
 fn each_ca_file_with_each_chain() {
     Matrix::run(|matrix, maker| {
         let [root, issuer, leaf] = &maker.chain("", "");
