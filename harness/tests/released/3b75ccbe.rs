@@ -180,8 +180,10 @@ fn a_planned_repair_reads_journals_too() -> io::Result<()> {
     plan(&["--yes"], 0, "[OK] The cluster is in order.")?;
     has_keys(successor, "{a}", &KEYS)?;
     successor.ask("FLUSHALL")?;
-    place_journal(&cluster, "batch", "kept")?;
-    plan(&["--yes"], 3, "--restore-kept")
+    let kept = place_journal(&cluster, "batch", "kept")?;
+    plan(&["--yes"], 3, "--restore-kept")?;
+    fs::write(kept, "damaged")?;
+    plan(&[], 1, "cannot be read")
 }
 
 #[test]

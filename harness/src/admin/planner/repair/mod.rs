@@ -110,7 +110,15 @@ pub fn plan_repair(entry: &str, access: &Access, limits: &Limits) -> io::Result<
         let marks = manager::replicas::lasting_marks(&survey)?;
         repair.without_commands.extend(marks.iter().map(|it| format!("The {}", it.text)));
     }
-    for journal in Kept::all(&|_| false).into_iter().flatten().filter(|it| survey.knows_any(it.shard())) {
+    for journal in Kept::all(&|_| false) {
+        let journal = match journal {
+            Ok(journal) if survey.knows_any(journal.shard()) => journal,
+            Ok(_) => continue,
+            Err(e) => {
+                repair.without_commands.push(e.to_string());
+                continue;
+            }
+        };
         let slot = journal.slot();
         // Closing the slot would keep the journal from being delivered.
         repair.treatments.retain(|it| it.set.iter().all(|other| u16::from(other) != slot));
