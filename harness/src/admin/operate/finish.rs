@@ -70,9 +70,12 @@ impl Run {
             let age = started.elapsed();
             let after = sightings::take(&self.addresses, &self.access);
             let outcome = judge(&self.intent, &self.before, &after);
+            // A request to stop ends only the long wait. Before the news has spread, a change that
+            // has worked would be reported as failed.
+            let mut is_over = |limit| age >= limit && (console.stopped() || !self.awaits_loading(&after));
             let is_final = match outcome.breaks.is_empty() {
-                _ if outcome.is_done() || !was_sent || console.stopped() => true,
-                true => age >= GOAL_LIMIT && !self.awaits_loading(&after),
+                _ if outcome.is_done() || !was_sent => true,
+                true => is_over(GOAL_LIMIT),
                 // A replica still has the keys of a restarted master, but only for seconds.
                 false
                     if outcome
@@ -82,7 +85,7 @@ impl Run {
                 {
                     true
                 }
-                false => age >= AGREEMENT && !self.awaits_loading(&after),
+                false => is_over(AGREEMENT),
             };
             last = (outcome, after);
             Ok(is_final)
