@@ -173,6 +173,10 @@ fn a_shard_leaves_directly_after_its_last_slot() -> io::Result<()> {
     for program in [valkey(), redis_8(), slotproof()] {
         let (cluster, [master, entry, _, replica]) = with_replica(&program)?;
         cluster.nodes[1].ask("CONFIG SET repl-diskless-sync-delay 5")?;
+        cluster.wait("the target no longer looks as if it had just restarted", |c| {
+            let info = c.nodes[1].ask("INFO server")?.text().unwrap_or_default();
+            Ok(info.lines().find_map(|it| it.strip_prefix("uptime_in_seconds:")?.parse().ok()) > Some(3))
+        })?;
         done(&[
             "reshard",
             &entry,

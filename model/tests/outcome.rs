@@ -5,7 +5,9 @@ use std::sync::Arc;
 use slotproof_model::recipe::LastCopy;
 use slotproof_model::recipe::membership::{Consent, Danger, Manner, Role, Step, leave};
 use slotproof_model::recipe::outcome::{Cause, Goal, Intent, judge};
-use slotproof_model::recipe::sighting::{Sighting, Sightings, hears_stranger, is_ahead_of_master};
+use slotproof_model::recipe::sighting::{
+    Sighting, Sightings, awaits_first_copy, hears_stranger, is_ahead_of_master,
+};
 use slotproof_model::{NodeId, SLOTS, Slot, SlotSet};
 
 /// Two masters, and a replica of the first one.
@@ -238,4 +240,14 @@ fn only_the_newer_of_two_replicas_is_named_and_promoted() {
 #[test]
 fn two_heartbeats_that_no_member_has_sent_show_a_stranger() {
     assert_eq!([9, 11, 12].map(|received| hears_stranger(10, received)), [false, false, true]);
+}
+
+#[test]
+fn a_replica_behind_a_master_that_has_joined_another_shard_awaits_its_copy() {
+    let joins: Event = |it| {
+        at(it, A).holding.master = Some(id(B));
+        at(it, A).was_never_linked = true;
+    };
+    assert!(awaits_first_copy(id(R), &after(&[joins])));
+    assert!(is_ahead_of_master(id(R), &after(&[joins, |it| at(it, B).holding.keys = Some(0)])));
 }

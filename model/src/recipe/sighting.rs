@@ -141,7 +141,9 @@ pub fn is_ahead_of_master(replica: NodeId, nodes: &Sightings) -> bool {
 /// Whether a replica has another history only because it has restarted or come from another shard,
 /// as in a rolling update or after its last slot has moved. A command may wait for its link.
 pub fn awaits_first_copy(replica: NodeId, nodes: &Sightings) -> bool {
-    let (Some(own), Some(master)) = (nodes.get(&replica), nodes.get(&leader(replica, nodes))) else {
+    // A replica may still follow a former master, which has joined the shard and lacks the link.
+    let unlinked = chain(replica, nodes).filter_map(|id| nodes.get(&id)).find(|it| !it.holding.is_linked);
+    let (Some(own), Some(master)) = (unlinked, nodes.get(&leader(replica, nodes))) else {
         return false;
     };
     // A master that ran before the link ended has not lost the replica's writes in a restart.

@@ -22,10 +22,12 @@ pub(crate) fn spare_last_copy(survey: &Survey, step: Step, consent: Consent) -> 
     }
     let [at, other] = step.nodes();
     let mut nodes = Sightings::new();
+    let mut refusals = 0;
     within(FIRST_COPY_LIMIT, || {
         nodes = survey.sight(&[at, other]);
-        Ok(!matches!(step.danger(&nodes, consent), Some(Danger::Empties(_)))
-            || !awaits_first_copy(at, &nodes))
+        // A reading is not atomic. A replica that changes its master within one looks like a last copy.
+        refusals = if awaits_first_copy(at, &nodes) { 0 } else { refusals + 1 };
+        Ok(!matches!(step.danger(&nodes, consent), Some(Danger::Empties(_))) || refusals > 1)
     })?;
     let Some(danger) = step.danger(&nodes, consent) else { return Ok(()) };
     let node = quote(&survey.called(&at));
