@@ -108,6 +108,21 @@ fn writes_go_on_when_a_majority_has_answered_a_new_ping() {
 
 #[test]
 #[ignore = "slow"]
+fn the_source_of_a_migrate_is_not_kept_waiting() {
+    let mut it = Pair::start(&[]);
+    assert_eq!(it.admin.run("SET value v"), "+OK");
+    it.admin.send(&[b"DUMP", b"value"]);
+    let value = it.admin.bulk().expect("a value");
+    let import: [&[u8]; 4] = [b"RESTORE-ASKING", b"moved", b"0", &value];
+    let _held = it.held_clients();
+    assert!(it.admin.run_args(&import).starts_with("-TRYAGAIN "));
+    it.answer();
+    assert_eq!(it.admin.run("EXISTS moved"), ":0");
+    assert_eq!(it.admin.run_args(&import), "+OK");
+}
+
+#[test]
+#[ignore = "slow"]
 fn no_write_is_confirmed_if_its_slot_was_lost() {
     let mut it = Pair::start(&["--appendonly", "yes"]);
     let [mut early, mut served, mut late] = it.held_clients();

@@ -27,6 +27,9 @@ pub fn dispatch(server: &mut Server<'_>, client: Place, reply: &mut Reply, args:
         Some(command) if server.control.pause.is_some() && postpone(server, client, command) => {
             return false;
         }
+        Some(command) if server.control.standstill.holds_writes && is_import(server, client, command) => {
+            refuse(server, client, reply, Some(command), IMPORT_AFTER_STALL);
+        }
         Some(command) if waits_for_job(server, client, command, args) => return false,
         Some(command) if command.has(Flag::IsMigrate) && server.postpones_migrate(client) => return false,
         Some(command) => 'run: {
@@ -120,6 +123,17 @@ fn writes_now(session: &Session, command: &Command) -> bool {
     let queued = session.multi.as_ref().is_some_and(|m| m.may_propagate && command.has(Flag::IsExec));
     let writes = command.has(Flag::Write) || command.has(Flag::MayPropagate) || queued;
     writes && (session.multi.is_none() || command.has(Flag::RunsInMulti))
+}
+
+/// The answer to MIGRATE while writes are held after a stall. Its source is silent on the bus while it
+/// waits, so it would be replaced, and its successor would keep old copies of the keys.
+const IMPORT_AFTER_STALL: &str =
+    "-TRYAGAIN This node has stalled, and takes no keys until its peers have answered";
+
+/// Whether a MIGRATE has sent this command.
+fn is_import(server: &Server<'_>, client: Place, command: &Command) -> bool {
+    let session = &server.control.clients[client];
+    command.has(Flag::Asking) && !session.repeats && session.multi.is_none()
 }
 
 /// The wait of a client for a job. It tries its request again whenever it is woken.
