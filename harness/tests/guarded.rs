@@ -1,5 +1,6 @@
 //! Tests of the guarded move on unmodified servers.
 
+mod broken;
 mod connections;
 
 use std::io;

@@ -25,6 +25,8 @@
 
 mod agreement;
 mod atomic;
+#[doc(hidden)]
+pub mod broken;
 mod choices;
 mod epochs;
 mod journal;

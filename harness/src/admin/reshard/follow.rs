@@ -66,6 +66,9 @@ impl Operator {
                     }
                 }
             }
+            if stage == Stage::Keys {
+                group.iter().try_for_each(|it| self.account_for_broken(it))?;
+            }
             if stage == Stage::NodeAtTarget {
                 self.note_departure(&first);
             }

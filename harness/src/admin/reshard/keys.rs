@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use slotproof_model::NodeId;
 use slotproof_model::recipe::Settlement;
+use slotproof_model::recipe::broken::BrokenBatch;
 
 use super::compare::{Compared, compare};
 use super::confirm::{RETRY_PAUSE, Retries, TARGET_REPLIED, lacks_replica};
@@ -113,7 +114,7 @@ impl Operator {
         observer: Observer<'_>,
     ) -> io::Result<Migrated> {
         let mut migrated = Migrated::All;
-        for part in self.parts(keys) {
+        for part in self.parts(it, keys) {
             if self.migrate_part(it, part, observer)? == Migrated::SomeAreThere {
                 migrated = Migrated::SomeAreThere;
             }
@@ -121,10 +122,11 @@ impl Operator {
         Ok(migrated)
     }
 
-    /// Splits keys into parts for one MIGRATE each, so that a large key moves alone.
-    fn parts<'a>(&self, keys: &'a [Vec<u8>]) -> Vec<&'a [Vec<u8>]> {
-        let large = &self.checked.large_keys;
-        keys.chunk_by(|a, b| !large.contains(a) && !large.contains(b)).collect()
+    /// Splits keys into parts for one MIGRATE each. A large key moves alone, and so does a key of a
+    /// [`BrokenBatch`].
+    fn parts<'a>(&self, it: &Move, keys: &'a [Vec<u8>]) -> Vec<&'a [Vec<u8>]> {
+        let is_alone = |key: &Vec<u8>| self.checked.large_keys.contains(key) || self.guard.is_broken(it, key);
+        keys.chunk_by(|a, b| !is_alone(a) && !is_alone(b)).collect()
     }
 
     fn migrate_part(&mut self, it: &Move, keys: &[Vec<u8>], observer: Observer<'_>) -> io::Result<Migrated> {
@@ -144,6 +146,9 @@ impl Operator {
                 }
                 Value::Error(e) if e.contains("BUSYKEY") => return Ok(Migrated::SomeAreThere),
                 // It is not known whether the keys arrived. The next attempt will show it.
+                Value::Error(e) if e.starts_with("IOERR") && keys.len() > 1 => {
+                    return self.try_migrate(it, keys, observer);
+                }
                 Value::Error(e) if e.starts_with("IOERR") && retries < MAX_RETRIES => retries += 1,
                 _ => return Err(self.master(&it.from)?.unexpected(&["MIGRATE"], &reply)),
             }
@@ -196,6 +201,7 @@ impl Operator {
         if observer(it, MoveStep::Copies(equal, texts)).is_break() {
             return Ok(ControlFlow::Break(()));
         }
+        self.guard.note_broken(it, BrokenBatch::new(&copies, None));
         self.overwrite(it, &copies, observer)?;
         Ok(ControlFlow::Continue(()))
     }
@@ -207,7 +213,7 @@ impl Operator {
         keys: &[Vec<u8>],
         observer: Observer<'_>,
     ) -> io::Result<()> {
-        for part in self.parts(keys) {
+        for part in self.parts(it, keys) {
             let mut unconfirmed = Retries::default();
             while let Err(reply) = self.send(it, part, true, observer)? {
                 match &reply {
@@ -259,11 +265,23 @@ impl Operator {
         self.refuse_restarted(&[it.from, it.to])?;
         self.guard.note_batch(it);
         let (option, begun) = (replace.then_some("REPLACE"), Instant::now());
+        let process = self.master(&it.from)?.known_run_id();
         let reply = match self.guard.is_recording {
-            true => self.migrate_with_journal(it, (&route, option), keys, observer)?,
-            false => self.master(&it.from)?.migrate(&route, &login, timeout_ms, option, keys)?,
+            true => self.migrate_with_journal(it, (&route, option), keys, observer),
+            false => self.master(&it.from)?.migrate(&route, &login, timeout_ms, option, keys),
         };
-        match reply {
+        match (&reply, keys) {
+            (Ok(Value::Status(s)), [key]) if s == "OK" => self.guard.note_moved(it, key),
+            // The source repeats a MIGRATE by itself if the connection breaks, and then finds its own copies.
+            (Ok(Value::Error(e)), _)
+                if e.starts_with("IOERR") || e.contains("BUSYKEY") && self.checked.targets_were_empty =>
+            {
+                self.guard.note_broken(it, BrokenBatch::new(keys, None));
+            }
+            (Err(_), _) => self.guard.note_broken(it, BrokenBatch::new(keys, process)),
+            _ => {}
+        }
+        match reply? {
             Value::Status(s) if s == "OK" || s == "NOKEY" => {
                 self.adapted = adapted(self.adapted, keys.len(), begun.elapsed());
                 Ok(Ok(()))

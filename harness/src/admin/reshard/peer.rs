@@ -249,6 +249,11 @@ impl Peer {
         Ok(self.session.run_id.clone())
     }
 
+    /// Like [`Self::run_id`], as far as the present connection has shown it.
+    pub(super) fn known_run_id(&self) -> Option<String> {
+        self.session.run_id.clone()
+    }
+
     /// Like [`Self::call`], for a request that may take longer than others by this duration.
     pub(super) fn call_slow<A: AsRef<[u8]>>(&mut self, words: &[A], longer: Duration) -> io::Result<Value> {
         self.slowly(longer, |peer| peer.call(words))

@@ -3,6 +3,7 @@
 
 pub(super) mod agreement;
 mod batch;
+mod broken;
 mod former;
 mod journal;
 mod kept;
@@ -18,6 +19,7 @@ use std::io;
 use std::time::Duration;
 
 use slotproof_model::recipe::SlotMove;
+use slotproof_model::recipe::broken::BrokenBatch;
 use slotproof_model::{NodeId, Rules, SavedNode, Slot};
 
 use super::confirm::is_unconfirmed;
@@ -58,6 +60,8 @@ pub(super) struct Guard {
     journal: Option<Journal>,
     /// Whether each MIGRATE adds its keys to the journal.
     pub(super) is_recording: bool,
+    /// The batches of each open slot that both masters may have.
+    broken: BTreeMap<u16, Vec<BrokenBatch>>,
     warnings: Vec<String>,
     /// Why keys may be lost, be stale or have come back.
     doubts: Vec<String>,

@@ -1,0 +1,57 @@
+//! Denies success if a deleted key may have come back after a MIGRATE that has broken off. Unlike the
+//! other guards, this one serves each move key by key.
+
+use std::collections::BTreeSet;
+use std::io;
+
+use slotproof_model::recipe::broken::BrokenBatch;
+
+use super::Guard;
+use crate::admin::reshard::{Move, Operator, short};
+use crate::admin::resp::Value;
+
+/// The greatest number of keys that a message names.
+const MAX_NAMED: usize = 10;
+
+impl Guard {
+    /// Notes that both masters may have these keys.
+    pub(in crate::admin::reshard) fn note_broken(&mut self, it: &Move, batch: BrokenBatch) {
+        self.broken.entry(it.slot).or_default().push(batch);
+    }
+
+    pub(in crate::admin::reshard) fn is_broken(&self, it: &Move, key: &[u8]) -> bool {
+        self.broken.get(&it.slot).into_iter().flatten().any(|batch| batch.has(key))
+    }
+
+    pub(in crate::admin::reshard) fn note_moved(&mut self, it: &Move, key: &[u8]) {
+        let Some(batches) = self.broken.get_mut(&it.slot) else { return };
+        batches.iter_mut().for_each(|batch| batch.note_moved(key));
+        batches.retain(|batch| batch.unaccounted(None).next().is_some());
+    }
+}
+
+impl Operator {
+    /// Looks at the target for the keys that have left the source in an unknown way.
+    pub(in crate::admin::reshard) fn account_for_broken(&mut self, it: &Move) -> io::Result<()> {
+        let Some(batches) = self.guard.broken.get(&it.slot).cloned() else { return Ok(()) };
+        let source = self.master(&it.from)?.run_id()?;
+        let mut names = Vec::new();
+        for key in BTreeSet::from_iter(batches.iter().flat_map(|batch| batch.unaccounted(source.as_deref())))
+        {
+            if self.master(&it.to)?.call_asking(&[&b"PTTL"[..], key])? != Value::Int(-2) {
+                names.push(format!("\"{}\"", short(&key.escape_ascii().to_string())));
+            }
+        }
+        self.guard.broken.remove(&it.slot);
+        if !names.is_empty() {
+            self.guard.doubts.push(format!(
+                "A MIGRATE of slot {} has broken off. If a client has deleted one of these keys meanwhile, it is \
+                 back: {} ({} in all)",
+                it.slot,
+                names[..names.len().min(MAX_NAMED)].join(", "),
+                names.len()
+            ));
+        }
+        Ok(())
+    }
+}
