@@ -23,7 +23,7 @@ pub(super) const MISSED_BATCH: &str = "a command such as INCR that creates a key
 pub(super) const OLD_NOTE: &str = "a stale heartbeat of an earlier move of these slots, which can cost a slot on Redis 7.0.13 to 7.2.3 (H45)";
 /// What no command can notice, so that it reports success.
 pub(super) const UNNOTICED: &str =
-    "a loss just before or after the command, or by another program that changes the same shard";
+    "a loss just before or after the command, by lost data files, or by another program in the shard";
 
 const ALL: &[&str] = &[
     LONE_MASTER,
