@@ -4,12 +4,14 @@
 //! **Unknown is not no.** An accessor returns `None` if the node has not told, and its caller
 //! decides what follows. Nothing here changes a node.
 
+mod commands;
 mod files;
 mod login;
 mod memory;
 mod reading;
 mod replication;
 
+pub(crate) use commands::{Commands, count_writes, described};
 pub(crate) use files::{Fsync, Policy};
 pub(crate) use login::{Login, login_obstacle};
 pub(crate) use memory::Memory;

@@ -16,7 +16,8 @@ use super::misplaced;
 use super::moves::{step, stopped};
 use super::slots::SlotRepairs;
 use crate::admin::manager::{Console, MoveOptions, Survey, accepted, counted, failed, not_explored, set_of};
-use crate::admin::readiness::{Filling, Receiver, count_writes};
+use crate::admin::observe::count_writes;
+use crate::admin::readiness::{Filling, Receiver};
 use crate::admin::reshard::{Gathered, Move, MoveStep, Operator, Transport};
 
 /// The decisions about the interrupted moves of one run of `fix`.

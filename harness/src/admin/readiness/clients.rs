@@ -7,18 +7,16 @@ use std::io;
 use super::answer::{Lack, Weight};
 use super::context::Check;
 use super::nodes::Node;
-use super::users::{Commands, Missing, User};
+use super::users::{Missing, User};
 use crate::admin::manager::info::{Told, refusal};
-use crate::admin::observe::Reading;
-use crate::admin::reshard::{Peer, short};
+use crate::admin::observe::{Commands, Reading, described};
+use crate::admin::reshard::short;
 use crate::admin::resp::Value;
 
 /// Commands whose use does not show that a client needs them. Libraries try those of CLIENT and ignore an
 /// error. This tool and the servers send the others.
 const OPTIONAL: [&str; 6] =
     ["client|setinfo", "client|capa", "client|no-touch", "cluster|", "hpexpiretime", "trimslots"];
-/// The position of the categories in a description of COMMAND INFO.
-const CATEGORIES: usize = 6;
 /// The only user of a server without ACL. This tool has logged in with its password.
 const ONLY_USER: &str = "user default on nopass ~* &* +@all";
 
@@ -231,41 +229,8 @@ impl Check<'_> {
     }
 }
 
-/// Counts the writes that a node has executed, also those without an effect. The commands that
-/// move keys do not count.
-pub(crate) fn count_writes(peer: &mut Peer) -> io::Result<Told<u64>> {
-    let counters = match Reading::take_sections(peer, &["commandstats"])?.info {
-        Ok(counters) => counters,
-        Err(why) => return Ok(Err(why)),
-    };
-    let names =
-        counters.executed_commands().filter(|name| !name.starts_with("restore") && *name != "migrate");
-    Ok(described(peer, names.collect())?.map(|commands| {
-        let writes = commands.iter().filter(|(_, categories)| categories.iter().any(|it| it == "@write"));
-        writes.filter_map(|(name, _)| counters.calls(name)).fold(0, u64::wrapping_add)
-    }))
-}
-
 fn has_no_functions(node: &Node) -> bool {
     node.reading.says("number_of_libraries", "0") || node.is_before(7)
-}
-
-/// Returns those of these commands that a node has.
-fn described(peer: &mut Peer, names: Vec<&str>) -> io::Result<Told<Commands>> {
-    if names.is_empty() {
-        return Ok(Ok(Commands::new()));
-    }
-    let command = |(name, description): (&&str, &Value)| {
-        let Value::Array(fields) = description else { return None };
-        let categories = if let Some(Value::Array(all)) = fields.get(CATEGORIES) { &all[..] } else { &[] };
-        Some((name.to_string(), categories.iter().filter_map(Value::text).collect()))
-    };
-    Ok(match peer.call(&[&["COMMAND", "INFO"], &names[..]].concat())? {
-        Value::Array(all) if all.len() == names.len() => {
-            Ok(names.iter().zip(&all).filter_map(command).collect())
-        }
-        other => Err(format!("COMMAND INFO: {}", refusal(&other))),
-    })
 }
 
 /// Parses a reply that is a list of named things.

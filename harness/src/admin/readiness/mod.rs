@@ -22,7 +22,6 @@ mod users;
 mod writes;
 
 pub(crate) use answer::{Lack, Readiness, Reason, Weight, refuse_because};
-pub(crate) use clients::count_writes;
 pub(crate) use context::{bytes, key_name};
 pub(crate) use keys::{BRIEF, THOROUGH};
 pub(crate) use moves::{of_moves, of_next_move, of_pairs};

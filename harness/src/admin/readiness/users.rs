@@ -1,10 +1,9 @@
 //! Compares a user of one node with that of another. Servers print equal rights in different ways, so the
 //! rules for commands are evaluated where their texts differ.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-/// Commands by their names, each with its categories of ACL, such as `@write`.
-pub(super) type Commands = BTreeMap<String, Vec<String>>;
+use crate::admin::observe::Commands;
 
 /// A line of ACL LIST.
 #[derive(Default)]
