@@ -3,18 +3,38 @@
 
 use std::collections::BTreeSet;
 
+/// What the source says about itself. `None` stands for a fact that is not known.
+#[derive(Clone, Debug, Default)]
+pub struct Source {
+    /// The name of its process.
+    pub run_id: Option<String>,
+    /// How many writes of clients that process has executed.
+    pub writes: Option<u64>,
+}
+
 /// The keys of one MIGRATE that are not known to have left the source by a later one.
 #[derive(Clone, Debug)]
 pub struct BrokenBatch {
     keys: BTreeSet<Vec<u8>>,
-    /// The process of the source, as long as the MIGRATE may have succeeded and only lost its reply.
-    unanswered_by: Option<String>,
+    before: Source,
+    /// Whether nothing shows that more than the reply was lost.
+    may_have_succeeded: bool,
 }
 
 impl BrokenBatch {
-    /// Notes a MIGRATE. `unanswered_by` is the `run_id` of a source whose reply has not arrived.
-    pub fn new(keys: &[Vec<u8>], unanswered_by: Option<String>) -> Self {
-        Self { keys: keys.iter().cloned().collect(), unanswered_by }
+    /// Notes a MIGRATE that has failed, with what its source had said before it.
+    pub fn failed(keys: &[Vec<u8>], before: Source) -> Self {
+        Self { keys: keys.iter().cloned().collect(), before, may_have_succeeded: false }
+    }
+
+    /// Like [`Self::failed`], for a MIGRATE whose reply has not arrived.
+    pub fn unanswered(keys: &[Vec<u8>], before: Source) -> Self {
+        Self { may_have_succeeded: true, ..Self::failed(keys, before) }
+    }
+
+    /// Whether each key has moved since.
+    pub fn is_settled(&self) -> bool {
+        self.keys.is_empty()
     }
 
     /// Whether a key needs a MIGRATE of its own. Only then does the reply show that the source had it.
@@ -25,15 +45,17 @@ impl BrokenBatch {
     /// Notes that the source still had this key, and that its value has replaced any other.
     pub fn note_moved(&mut self, key: &[u8]) {
         if self.keys.remove(key) {
-            self.unanswered_by = None;
+            self.may_have_succeeded = false;
         }
     }
 
     /// Returns the keys that a client may have deleted at the source, once that node has none left.
-    /// `source` is its present `run_id`. Those that the target has may have come back.
-    pub fn unaccounted(&self, source: Option<&str>) -> impl Iterator<Item = &Vec<u8>> {
-        let has_succeeded = source.is_some() && source == self.unanswered_by.as_deref();
-        self.keys.iter().filter(move |_| !has_succeeded)
+    /// Those that the target has may have come back.
+    pub fn unaccounted(&self, now: &Source) -> impl Iterator<Item = &Vec<u8>> {
+        let is_same_process = now.run_id.is_some() && now.run_id == self.before.run_id;
+        let was_idle = now.writes.is_some() && now.writes == self.before.writes;
+        let is_harmless = is_same_process && (was_idle || self.may_have_succeeded);
+        self.keys.iter().filter(move |_| !is_harmless)
     }
 }
 
@@ -42,10 +64,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lost_reply_is_harmless_unless_the_source_has_restarted_or_has_kept_a_key() {
-        let mut batch = BrokenBatch::new(&[b"a".into(), b"b".into()], Some("first".into()));
-        assert_eq!([Some("first"), Some("second"), None].map(|it| batch.unaccounted(it).count()), [0, 2, 2]);
+    fn only_an_idle_source_or_a_lost_reply_is_harmless_and_only_without_a_restart() {
+        let source = |run_id: &str, writes| Source { run_id: Some(run_id.into()), writes: Some(writes) };
+        let later = [source("first", 1), source("first", 2), source("second", 1), Source::default()];
+        let mut batch = BrokenBatch::unanswered(&[b"a".into(), b"b".into()], source("first", 1));
+        assert_eq!(later.each_ref().map(|now| batch.unaccounted(now).count()), [0, 0, 2, 2]);
         batch.note_moved(b"a");
-        assert_eq!(Vec::from_iter(batch.unaccounted(Some("first"))), [b"b"]);
+        assert_eq!(later.each_ref().map(|now| batch.unaccounted(now).count()), [0, 1, 1, 1]);
     }
 }

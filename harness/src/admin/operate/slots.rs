@@ -317,7 +317,9 @@ impl<'a> SlotRepairs<'a> {
         let (it, mut gathered) =
             (Move { slot, from: senders().next().unwrap_or(owner), to: owner }, Gathered::default());
         let work = (&it, &*repair, Transport::Migrate);
-        match self.execute(console, survey, operator, work, &mut gathered, at)? {
+        let last = self.execute(console, survey, operator, work, &mut gathered, at)?;
+        self.doubts.extend(operator.take_doubts());
+        match last {
             Some(last) => Err(stopped(survey, &it, &last, at)),
             // The slot stays open if keys were left behind, so that the next run finds them.
             None => left(&gathered.left).map_or(Ok(()), |text| Err(failed(text))),

@@ -105,6 +105,8 @@ impl Operator {
             {
                 return Ok(ControlFlow::Break(()));
             }
+            // Clients do not reach the keys of this sender, so none was deleted there.
+            self.guard.forget_broken(it);
             let moved = found.len() - (done.left.len() - before);
             done.keys += moved;
             if observer(it, MoveStep::Keys(moved)).is_break() {

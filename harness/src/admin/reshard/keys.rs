@@ -201,7 +201,6 @@ impl Operator {
         if observer(it, MoveStep::Copies(equal, texts)).is_break() {
             return Ok(ControlFlow::Break(()));
         }
-        self.guard.note_broken(it, BrokenBatch::new(&copies, None));
         self.overwrite(it, &copies, observer)?;
         Ok(ControlFlow::Continue(()))
     }
@@ -264,8 +263,8 @@ impl Operator {
         let (route, login, timeout_ms) = (self.route(it)?, self.access.clone(), self.migrate_timeout_ms);
         self.refuse_restarted(&[it.from, it.to])?;
         self.guard.note_batch(it);
+        let before = self.source_before(it)?;
         let (option, begun) = (replace.then_some("REPLACE"), Instant::now());
-        let process = self.master(&it.from)?.known_run_id();
         let reply = match self.guard.is_recording {
             true => self.migrate_with_journal(it, (&route, option), keys, observer),
             false => self.master(&it.from)?.migrate(&route, &login, timeout_ms, option, keys),
@@ -273,12 +272,10 @@ impl Operator {
         match (&reply, keys) {
             (Ok(Value::Status(s)), [key]) if s == "OK" => self.guard.note_moved(it, key),
             // The source repeats a MIGRATE by itself if the connection breaks, and then finds its own copies.
-            (Ok(Value::Error(e)), _)
-                if e.starts_with("IOERR") || e.contains("BUSYKEY") && self.checked.targets_were_empty =>
-            {
-                self.guard.note_broken(it, BrokenBatch::new(keys, None));
+            (Ok(Value::Error(e)), _) if e.starts_with("IOERR") || e.contains("BUSYKEY") => {
+                self.guard.note_broken(it, BrokenBatch::failed(keys, before));
             }
-            (Err(_), _) => self.guard.note_broken(it, BrokenBatch::new(keys, process)),
+            (Err(_), _) => self.guard.note_broken(it, BrokenBatch::unanswered(keys, before)),
             _ => {}
         }
         match reply? {

@@ -47,7 +47,10 @@ impl Operator {
                     })?,
                     _ if !done.left.is_empty() => return Ok(()),
                     (Step::MoveKeys { .. }, Some(it)) => {
+                        // Without it, no count of writes could show that a broken batch is harmless.
+                        self.master(&it.from)?.run_id()?;
                         stopped_if(self.all_keys(it, &mut done.keys, observer)?)?;
+                        self.account_for_broken(it)?;
                     }
                     (Step::Send { at, .. }, _) => {
                         self.step(&[Move { slot, from: *at, to: *at }], step, observer)?;

@@ -4,9 +4,10 @@
 use std::collections::BTreeSet;
 use std::io;
 
-use slotproof_model::recipe::broken::BrokenBatch;
+use slotproof_model::recipe::broken::{BrokenBatch, Source};
 
 use super::Guard;
+use crate::admin::observe::count_writes;
 use crate::admin::reshard::{Move, Operator, short};
 use crate::admin::resp::Value;
 
@@ -26,23 +27,40 @@ impl Guard {
     pub(in crate::admin::reshard) fn note_moved(&mut self, it: &Move, key: &[u8]) {
         let Some(batches) = self.broken.get_mut(&it.slot) else { return };
         batches.iter_mut().for_each(|batch| batch.note_moved(key));
-        batches.retain(|batch| batch.unaccounted(None).next().is_some());
+        batches.retain(|batch| !batch.is_settled());
+    }
+
+    pub(in crate::admin::reshard) fn forget_broken(&mut self, it: &Move) {
+        self.broken.remove(&it.slot);
     }
 }
 
 impl Operator {
+    /// Returns what is known of the source before a MIGRATE. The writes of a process are counted once,
+    /// and only if the target may have copies already, so a planned move sends no further request.
+    pub(in crate::admin::reshard) fn source_before(&mut self, it: &Move) -> io::Result<Source> {
+        let Some(run_id) = self.master(&it.from)?.known_run_id() else { return Ok(Source::default()) };
+        if !self.checked.targets_were_empty && !self.guard.writes.contains_key(&run_id) {
+            let writes = count_writes(self.master(&it.from)?)?.ok();
+            self.guard.writes.insert(run_id.clone(), writes);
+        }
+        Ok(Source { writes: self.guard.writes.get(&run_id).copied().flatten(), run_id: Some(run_id) })
+    }
+
     /// Looks at the target for the keys that have left the source in an unknown way.
     pub(in crate::admin::reshard) fn account_for_broken(&mut self, it: &Move) -> io::Result<()> {
-        let Some(batches) = self.guard.broken.get(&it.slot).cloned() else { return Ok(()) };
-        let source = self.master(&it.from)?.run_id()?;
+        let Some(batches) = self.guard.broken.get(&it.slot).filter(|all| !all.is_empty()).cloned() else {
+            return Ok(());
+        };
+        let source = self.master(&it.from)?;
+        let now = Source { writes: count_writes(source)?.ok(), run_id: source.run_id()? };
         let mut names = Vec::new();
-        for key in BTreeSet::from_iter(batches.iter().flat_map(|batch| batch.unaccounted(source.as_deref())))
-        {
+        for key in BTreeSet::from_iter(batches.iter().flat_map(|batch| batch.unaccounted(&now))) {
             if self.master(&it.to)?.call_asking(&[&b"PTTL"[..], key])? != Value::Int(-2) {
                 names.push(format!("\"{}\"", short(&key.escape_ascii().to_string())));
             }
         }
-        self.guard.broken.remove(&it.slot);
+        self.guard.forget_broken(it);
         if !names.is_empty() {
             self.guard.doubts.push(format!(
                 "A MIGRATE of slot {} has broken off. If a client has deleted one of these keys meanwhile, it is \

@@ -62,6 +62,8 @@ pub(super) struct Guard {
     pub(super) is_recording: bool,
     /// The batches of each open slot that both masters may have.
     broken: BTreeMap<u16, Vec<BrokenBatch>>,
+    /// The first count of the writes of each source, by its `run_id`.
+    writes: BTreeMap<String, Option<u64>>,
     warnings: Vec<String>,
     /// Why keys may be lost, be stale or have come back.
     doubts: Vec<String>,
