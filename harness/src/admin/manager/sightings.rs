@@ -107,7 +107,12 @@ impl Survey {
     /// Asks the shards of these nodes again.
     pub(crate) fn sight(&self, nodes: &[NodeId]) -> Sightings {
         if !self.is_saved() {
-            return take(&self.shards_of(nodes), &self.access);
+            let asked = self.shards_of(nodes);
+            let seen = take(&asked, &self.access);
+            // A node may have joined another shard since the survey. Its master would seem to be down.
+            let masters = seen.values().filter_map(|it| it.holding.master);
+            let all = self.shards_of(&Vec::from_iter(masters.chain(nodes.iter().copied())));
+            return if all == asked { seen } else { take(&all, &self.access) };
         }
         // Saved views show neither keys nor links. Their plan says so, and is never SAFE.
         let assumed = |member: &Member| {

@@ -61,6 +61,11 @@ pub(crate) fn change(
     }
 }
 
+/// Whether a master has been replaced, and has not heard that yet.
+fn is_unaware(broken: &Break, after: &Sightings) -> bool {
+    broken.cause == Cause::Replaced && after.get(&broken.master).is_some_and(|it| it.holding.master.is_none())
+}
+
 impl Run {
     /// Asks all nodes. If the steps were sent, it repeats that while news may still be spreading.
     fn await_outcome(&self, console: &mut dyn Console, was_sent: bool) -> io::Result<(Outcome, Sightings)> {
@@ -85,6 +90,8 @@ impl Run {
                 {
                     true
                 }
+                // Only its synchronisation shows that a replaced master had no further write.
+                false if outcome.breaks.iter().any(|it| is_unaware(it, &after)) => is_over(GOAL_LIMIT),
                 false => is_over(AGREEMENT),
             };
             last = (outcome, after);
