@@ -194,10 +194,12 @@ pub fn run_among(
     Ok(Outcome { report, rounds, revived, cluster })
 }
 
-/// Runs the tool until it ends. An error contains its output.
+/// Runs the tool, and fails with its output unless the change is complete. Status 3 says that it is,
+/// and that a fault may have cost data. The history of the clients decides that.
 fn finished(tool: &Path, words: &[String]) -> io::Result<()> {
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
-    crate::lab::tools::run(&tool.to_string_lossy(), &words, "", Duration::from_secs(120))?.success().map(drop)
+    let out = crate::lab::tools::run(&tool.to_string_lossy(), &words, "", Duration::from_secs(120))?;
+    if out.status.code() == Some(3) { Ok(()) } else { out.success().map(drop) }
 }
 
 /// Returns whether a node is a master, and whether it is connected to a master.
