@@ -44,6 +44,7 @@ fn reshard(entry: &str, from: &str, to: &str) -> io::Result<Output> {
 #[ignore = "slow"]
 fn a_reshard_goes_on_while_roles_change() -> io::Result<()> {
     let cluster = created([&slotproof(), &slotproof()])?;
+    cluster.wait("all replicas have their data", replicas_have_data)?;
     cluster.wait_settled()?;
     let (source, target) = (0, 1);
     fill(&cluster.nodes[source])?;

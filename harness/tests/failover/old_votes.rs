@@ -37,7 +37,11 @@ impl Console for Impatient {
 pub(super) struct Meanwhile<'a>(pub(super) &'a Node, pub(super) &'a [&'a str]);
 
 impl Console for Meanwhile<'_> {
-    fn say(&mut self, _: fmt::Arguments<'_>) {
+    fn say(&mut self, text: fmt::Arguments<'_>) {
+        // The nodes may not have noticed the end of the previous command yet.
+        if text.to_string().contains("Another run") {
+            return;
+        }
         for request in std::mem::take(&mut self.1) {
             self.0.ask(request).expect("the node answers");
         }
