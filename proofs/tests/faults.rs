@@ -126,6 +126,7 @@ seeded_faults! {
         s18_when_an_empty_replica_is_elected: "elected-while-empty", "S18";
         s18_when_a_replica_loads_during_a_forced_failover: "loads-during-failover", "S18";
         s19_when_lost_writes_are_overwritten: "overwrites-lost-writes", "S19";
+        s22_when_migrating_deletes_the_keys: "drop-keys-on-migrating-replica", "S22";
         // The source gives the slot away, and the target does not know it. So no node claims it.
         l1_when_set_slot_node_does_not_ask_for_keys: "set-slot-node-ignores-keys", "L1";
         l2_when_meet_is_ignored: "ignore-meet", "L2";
@@ -147,6 +148,7 @@ seeded_faults! {
     only_broken {
         // The ledger has the worlds of the hand-over without their faults.
         s6_when_a_handover_has_the_fault_freezes_nothing: "freezes-nothing", "S6";
+        s21_when_a_handover_freezes_nothing: "freezes-nothing", "S21";
         s7_when_a_handover_has_the_fault_skips_source_replicas: "skips-source-replicas", "S7" => "slow";
         s6_when_a_handover_has_the_fault_thaws_at_time_limit: "thaws-at-time-limit", "S6";
         s6_when_a_handover_has_the_fault_target_decides_alone: "target-decides-alone", "S6";

@@ -112,7 +112,7 @@ const PLANNER: Layers = Layers {
     package: "harness",
     folder: "admin/planner",
     order: "harmful < settings < server < snapshot < cluster < faults < strategy < request < words < cast < draft < crashes < trial < delays \
-            < evidence < tried < laboratory < theorem < restarts < notes < doubts < answer < comparison < report < summary < saved < part < remedy < study \
+            < evidence < tried < laboratory < theorem < restarts < notes < doubts < answer < comparison < reads < report < summary < saved < part < remedy < study \
             < preflight < unforwarded < handover < failover < members < slots < moves < replace < repair < effort < guard < mod",
     exceptions: &[],
 };
@@ -158,7 +158,11 @@ const INNER_LAYERS: &[Layers] = &[
         ..PLANNER
     },
     Layers { folder: "admin/planner/repair", order: "trouble < shell < search < checked < mod", ..PLANNER },
-    Layers { folder: "admin/planner/slots", order: "script < pair < jobs < crashes < mod", ..PLANNER },
+    Layers {
+        folder: "admin/planner/slots",
+        order: "script < pair < jobs < crashes < reads < mod",
+        ..PLANNER
+    },
 ];
 
 impl Layers {

@@ -312,6 +312,7 @@ fn explore(
         let mut method = Method::threads(args.threads);
         (method.disk, method.mesh, method.is_reduced) = (args.disk.on_disk(), mesh, args.partial_order);
         method.is_compared = !args.switch.is_empty();
+        method.judges_reads = !method.is_compared;
         Run::new(scenario, &args.without, method, limits, tell)
     });
     out::passed();

@@ -638,7 +638,8 @@ mod tests {
             }
             assert_ne!(property_in_words(e.id), e.id, "each property has a short meaning");
             // `[expect]` cannot name S20. `proofs/tests/handover.rs` shows that worlds judge it.
-            assert!(JUDGED.contains(&e.id) || e.id == "S20", "{} is judged", e.id);
+            // `proofs/tests/faults.rs` shows that for the properties of reads.
+            assert!(JUDGED.contains(&e.id) || ["S20", "S21", "S22"].contains(&e.id), "{} is judged", e.id);
         }
         for e in entries(HAZARDS) {
             for part in ["1. ", "**Breaks**", "**Affected**", "**Source**", "**Worlds**", "**Fixed by**"] {

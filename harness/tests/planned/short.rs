@@ -78,6 +78,24 @@ fn each_risk_has_its_line() -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
+fn wrong_reads_are_reported_and_change_no_verdict() -> io::Result<()> {
+    let entry = described(3, &[0], "redis_version:7.0.15\r\naof_enabled:1\r\nmaster_link_status:up\r\n")?;
+    let line = format!("plan reshard {entry} --to {} --ranges 0 --crashes 0 --max-time", id(1));
+    let out = short(&format!("{line} {PLAN_LIMIT}"))?.success()?;
+    says(&out, &["\nSAFE", "reads at masters are current, and reads at replicas CAN MISS KEYS (S22)"]);
+    let reads = &json(&format!("{line} 0s"))?["reads"];
+    assert!(reads["at_masters"]["outcome"] == "unknown" && reads["at_replicas"]["outcome"] == "unknown");
+
+    let entry = described(3, &[], "redis_version:8.8.0\r\naof_enabled:1\r\n")?;
+    let how = format!("--by redis-cli --crashes 0 --max-time {PLAN_LIMIT}");
+    let whole = json(&format!("plan reshard {entry} --to {} --ranges 0 {how}", id(1)))?;
+    assert!(whole["safe"] == true && whole["reads"]["at_masters"]["outcome"] == "violated", "{whole}");
+    assert!(whole["reads"]["at_replicas"].is_null());
+    Ok(())
+}
+
+#[test]
 fn a_search_that_was_cut_off_is_named_and_gets_more_time() -> io::Result<()> {
     let change =
         format!("plan reshard {} --to {} --ranges 0 --plan-time 0s", described(3, &[], REDIS)?, id(1));

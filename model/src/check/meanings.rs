@@ -25,6 +25,8 @@ pub const MEANINGS: &[(&str, &str)] = &[
     ("S18", "the master serves each confirmed write"),
     ("S19", "some node keeps each confirmed write"),
     ("S20", "nodes follow the hand-over's specification"),
+    ("S21", "reads at masters are linearizable"),
+    ("S22", "reads at replicas miss no key"),
     ("L1", "every slot gets one owner"),
     ("L2", "all nodes come to agree on owners and epochs"),
     ("L3", "masters get distinct config epochs"),

@@ -14,6 +14,7 @@ mod file;
 mod jobs;
 mod kinds;
 mod node;
+pub(crate) mod reads;
 mod script;
 mod servers;
 mod smaller;
@@ -483,7 +484,7 @@ impl core::fmt::Display for ScenarioError {
 
 impl core::error::Error for ScenarioError {}
 
-/// The names of the properties that a world can judge.
+/// The names of the properties that a world can judge, without those of reads (S21 and S22).
 pub const PROPERTIES: [&str; 28] = [
     "S1", "S2", "S3", "S4", "S5", "S6", "S6m", "S7", "S8", "S9", "S10", "S11", "S12", "S13", "S14", "S15",
     "S16", "S17", "S18", "S19", "L1", "L2", "L3", "L4", "L5", "L6", "L7", "L8",
@@ -685,8 +686,8 @@ impl Scenario {
     /// Refuses a property that this world has nothing to judge with. Such a property would always
     /// hold. `replicates` says whether an operator makes a replica.
     pub(super) fn can_be_judged(&self, property: &str, replicates: bool) -> Result<(), ScenarioError> {
-        if !PROPERTIES.contains(&property) {
-            let names = PROPERTIES.join(", ");
+        if !PROPERTIES.contains(&property) && !reads::OF_READS.contains(&property) {
+            let names = [&PROPERTIES[..], &reads::OF_READS].concat().join(", ");
             return Err(ScenarioError(format!(
                 "expect: no property {property:?} can be judged; there are {names}"
             )));
@@ -704,7 +705,7 @@ impl Scenario {
                 "nodes of two clusters: give them the key `cluster`"
             }
             "L7" if self.forgotten.is_empty() => "a node to be forgotten: the key `forgotten` names it",
-            _ => match self.lacks_for_streams(property) {
+            _ => match self.lacks_for_streams(property).or_else(|| self.lacks_for_reads(property)) {
                 Some(missing) => missing,
                 None => return Ok(()),
             },

@@ -158,6 +158,14 @@ impl<'a> Moves<'a> {
 
     /// Returns the report of the way that is taken, with its atomic migration.
     fn explore(&self, by_way: &ByWay, limits: &Limits) -> io::Result<(Report, Option<Atomic>)> {
+        let (mut report, atomic) = self.choose_way(by_way, limits)?;
+        // Reads come last, so that they take no time from the searches that permit a move.
+        let way = Way { tool: self.tool, atomic, ..Way::default() };
+        report.reads = slots::check_reads(&self.cluster, self.moves, &way, limits.time);
+        Ok((report, atomic))
+    }
+
+    fn choose_way(&self, by_way: &ByWay, limits: &Limits) -> io::Result<(Report, Option<Atomic>)> {
         let asked = Some(self.wanted).filter(|wanted| *wanted != Strategy::Auto);
         let fixed = asked.or(self.tool.usual_way());
         let atomic = self.atomic.as_ref().ok().copied();

@@ -9,6 +9,7 @@ use super::Answer;
 use super::comparison::{Comparison, Loss, Outcome};
 use super::evidence::{Conditions, Evidence, Totals};
 use super::notes::Notes;
+use super::reads::Reads;
 use super::server::RulesUsed;
 use super::strategy::Strategy;
 use super::theorem::Theorem;
@@ -39,6 +40,10 @@ pub struct Report {
     /// The way in which slots move, and how it compares with the other one. `None` if no slots move.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub migration: Option<Comparison>,
+    /// What reads return while slots move and nothing fails. The verdict does not depend on it.
+    /// `None` if no slots move.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reads: Option<Reads>,
     /// What the verdict rests on. If the parts of the change differ, it is the weakest kind.
     pub evidence: Evidence,
     /// How far its worlds were searched.
@@ -85,6 +90,7 @@ impl Report {
             unchecked: notes.unchecked,
             cannot_tell: notes.cannot_tell,
             migration: None,
+            reads: None,
         }
     }
 
@@ -144,7 +150,8 @@ impl Report {
         let rules = ways.chain(self.rules.iter().map(ToString::to_string)).chain(self.answer.basis());
         let warnings = self.warnings.iter().map(|text| format!("[WARNING] {text}."));
         let theorem = self.theorem.iter().flat_map(Theorem::lines);
-        self.limits_of_verdict().chain(rules).chain(theorem).chain(warnings).collect()
+        let reads = self.reads.iter().flat_map(Reads::lines);
+        self.limits_of_verdict().chain(reads).chain(rules).chain(theorem).chain(warnings).collect()
     }
 
     /// Returns the report without the steps of its counterexamples and the sizes of its worlds.

@@ -9,6 +9,7 @@ use super::answer::if_fault;
 use super::comparison::Comparison;
 use super::evidence::add_new;
 use super::harmful;
+use super::reads::Reads;
 use super::report::Report;
 use super::tried::{Harm, Tried};
 use crate::admin::manager::counted;
@@ -35,12 +36,14 @@ impl Report {
         let (excluded, not_tried): (Vec<_>, Vec<_>) =
             self.answer.not_tried.iter().cloned().partition(|it| self.answer.safe && harmful::includes(it));
         lines.extend(list("Not covered", &excluded, excluded.len()));
+        lines.extend(self.reads.iter().map(Reads::summary));
         lines.extend(self.evidence_in_short());
         lines.extend(self.risks());
         lines.extend(self.answer.advice());
         lines.extend(folded(self.warnings.iter().map(|text| format!("[WARNING] {text}."))));
         lines.extend(self.migration.iter().flat_map(Comparison::choice));
-        lines.extend(list("Not tried", &not_tried, MAX_OTHERS));
+        // The line about reads takes one row of this list, so that the answer still fits a screen.
+        lines.extend(list("Not tried", &not_tried, MAX_OTHERS - usize::from(self.reads.is_some())));
         wrapped(&lines)
     }
 

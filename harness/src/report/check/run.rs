@@ -10,7 +10,7 @@ use slotproof_model::check::explore::{
     Division, Explorer, Mesh, Report, Resources, Searched, Shortage, Storage,
 };
 use slotproof_model::check::scenario::{Evidence, Scenario, ScenarioError};
-use slotproof_model::check::world::{Findings, Judged, Reduction, Standing, World};
+use slotproof_model::check::world::{Findings, Judged, ReadResult, Reduction, Standing, World};
 
 use super::limits::{Limit, Limits};
 use super::watch::Watch;
@@ -30,6 +30,8 @@ pub struct Method<'a> {
     pub is_reduced: bool,
     /// Whether the search is one side of a comparison, and so judges [`World::unlisted_properties`] too.
     pub is_compared: bool,
+    /// Whether the search judges [`World::read_properties`] too.
+    pub judges_reads: bool,
 }
 
 /// How a result compares with what its scenario expects.
@@ -121,6 +123,7 @@ impl Run {
             .properties(properties)
             .properties(world.properties_with_elections_left())
             .properties(if method.is_compared { world.unlisted_properties() } else { Vec::new() })
+            .properties(if method.judges_reads { world.read_properties() } else { Vec::new() })
             .on_progress(|at| watch.progress(at))
             .on_violation(|property, steps| {
                 if asked.contains(property) {
@@ -172,13 +175,14 @@ impl Run {
         all.map(group).into_iter().filter(|(_, members)| !members.is_empty()).collect()
     }
 
-    /// Returns the lines that say what was not tried, assumed and excused, each with its label.
+    /// Returns the lines about reads and about what was not tried, assumed and excused, with labels.
     pub fn notes(&self) -> Vec<(&'static str, String)> {
         let Findings { untried, beyond_bounds, excused_writes, .. } = &self.findings;
         let untried = untried.iter().chain(beyond_bounds).map(|text| ("NOT TRIED", text.clone()));
         let lost = "in some runs a write was lost because its master was replaced before the replica had it";
         let excused = excused_writes.then(|| ("EXCUSED", lost.into()));
-        untried.chain(self.findings.conditions()).chain(excused).collect()
+        let reads = self.findings.reads.iter().map(|result| ("READS", result.to_string()));
+        reads.chain(untried).chain(self.findings.conditions()).chain(excused).collect()
     }
 
     /// Returns the answer to one of its questions as a sentence.
@@ -255,12 +259,13 @@ impl Serialize for Run {
             sampled_by: &'a [&'a str],
             assumes: &'a [String],
             about_rules: &'a [String],
+            reads: &'a [ReadResult],
             #[serde(skip_serializing_if = "Option::is_none")]
             partial_order: &'a Option<Reduction>,
         }
-        let Findings { evidence, sampled_by, assumes, about_rules, .. } = &self.findings;
+        let Findings { evidence, sampled_by, assumes, about_rules, reads, .. } = &self.findings;
         let (checked, partial_order) = (&self.checked, &self.reduction);
-        Fields { checked, evidence, sampled_by, assumes, about_rules, partial_order }.serialize(to)
+        Fields { checked, evidence, sampled_by, assumes, about_rules, reads, partial_order }.serialize(to)
     }
 }
 

@@ -72,12 +72,7 @@ impl<M: Explorable> Context<'_, M> {
     pub(super) fn expand(&self, states: &[(u32, Pair)], memory: &mut M::Memory) -> Expanded {
         let mut out = Expanded { places: vec![0..0; states.len()], ..Expanded::default() };
         let mut pending = self.pending.to_vec();
-        let is_always = |property: &Property<M>| matches!(property.test, Test::Always(_));
-        if self.properties.iter().any(is_always) {
-            for &state in states {
-                self.judge_state(state, false, &mut pending, &mut out);
-            }
-        }
+        self.judge_each_state(states, &mut pending, &mut out);
         // States that share a part are expanded one after the other. What the model remembers of
         // that part is then still in the processor's cache.
         let mut order: Vec<(u64, usize)> =
@@ -103,6 +98,23 @@ impl<M: Explorable> Context<'_, M> {
 
     fn load(&self, state: Pair) -> M::State {
         self.model.load(self.parts, state)
+    }
+
+    /// Judges states by the properties of all states, in the order of their numbers.
+    fn judge_each_state(&self, states: &[(u32, Pair)], pending: &mut [bool], out: &mut Expanded) {
+        let open = self.properties.iter().zip(self.pending).filter(|(_, is_pending)| **is_pending);
+        let always = open.filter(|(property, _)| matches!(property.test, Test::Always(_)));
+        let Some(reads_second_part) = always.map(|(property, _)| property.reads_second_part).max() else {
+            return;
+        };
+        // A cache of the first parts that were judged. A collision only repeats a judgement.
+        let mut judged = vec![None; states.len()];
+        for &state in states {
+            let [first, _] = state.1.halves();
+            if reads_second_part || judged[first as usize % states.len()].replace(first) != Some(first) {
+                self.judge_state(state, false, pending, out);
+            }
+        }
     }
 
     /// Judges a state by the properties of all states, or by those of states at which a run ends.

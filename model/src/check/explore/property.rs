@@ -16,6 +16,7 @@ pub struct Property<M: Model> {
     /// For a property of steps: the bits of [`super::Successor::suspect`] that it has to judge.
     pub(super) judges: u8,
     pub(super) is_harmless: bool,
+    pub(super) reads_second_part: bool,
 }
 
 pub(crate) enum Test<M: Model> {
@@ -46,6 +47,7 @@ impl<M: Model> Property<M> {
             test: Test::Always(Box::new(test)),
             judges: u8::MAX,
             is_harmless: false,
+            reads_second_part: true,
         }
     }
 
@@ -60,6 +62,7 @@ impl<M: Model> Property<M> {
             test: Test::EachStep(Box::new(test)),
             judges: u8::MAX,
             is_harmless: false,
+            reads_second_part: true,
         }
     }
 
@@ -82,6 +85,7 @@ impl<M: Model> Property<M> {
             test: Test::EventuallyAlways(Box::new(test)),
             judges: u8::MAX,
             is_harmless: false,
+            reads_second_part: true,
         }
     }
 
@@ -90,6 +94,12 @@ impl<M: Model> Property<M> {
     pub fn harmless(mut self, is_harmless: bool) -> Self {
         self.is_harmless = is_harmless;
         self
+    }
+
+    /// Says that a property of all states reads only their first [part](super::Parts). The explorer
+    /// may then judge one state for all that share this part.
+    pub(crate) fn of_first_part(self) -> Self {
+        Self { reads_second_part: false, ..self }
     }
 
     /// Returns this property for a model that contains its own.
@@ -113,6 +123,7 @@ impl<M: Model> Property<M> {
                 holds(model, from, Some((action, to)))
             }),
         };
+        let property = Property { reads_second_part: self.reads_second_part, ..property };
         property.judges(self.judges).harmless(self.is_harmless)
     }
 

@@ -123,7 +123,8 @@ impl Scenario {
             .map(|q| (Asks::Never, &q.name, &q.state, q.at_rest, Some(q.expect.0 == Expect::Violated)));
         for (asks, name, state, at_rest, expected) in reach.chain(never) {
             let name = name.as_ref().unwrap_or(state).clone();
-            if PROPERTIES.contains(&name.as_str()) || all.iter().any(|q| q.name == name) {
+            let is_property = PROPERTIES.contains(&name.as_str()) || self.expect.contains_key(&name);
+            if is_property || all.iter().any(|q| q.name == name) {
                 return Err(ScenarioError(format!("two questions or properties are called {name:?}")));
             }
             let state = Condition::read(self, state)?;

@@ -32,6 +32,9 @@ pub struct DirectiveSpec {
     /// writes afterwards. The default is false: a pause may be too short for that, even if peers notice it.
     /// Assumed: a replica that runs and can be reached answers within the time that its master gives it.
     pub long_pauses: Option<bool>,
+    /// These nodes hold reads for as long as they pause writes, in an atomic migration or a manual
+    /// failover. No server does that: the key tries a fix for stale reads. The default is false.
+    pub pauses_reads: Option<bool>,
 }
 
 impl Scenario {
@@ -51,6 +54,10 @@ impl Scenario {
 
     pub(crate) fn has_long_pauses(&self, node: usize) -> bool {
         self.directive(node, |it| it.long_pauses) == Some(true)
+    }
+
+    pub(crate) fn pauses_reads(&self, node: usize) -> bool {
+        self.directive(node, |it| it.pauses_reads) == Some(true)
     }
 
     pub(crate) fn has_any_long_pauses(&self) -> bool {

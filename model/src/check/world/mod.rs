@@ -58,6 +58,7 @@ pub use verdict::findings::Findings;
 pub use verdict::for_stateright::COMPLETE;
 pub use verdict::judge::judge_nodes;
 pub use verdict::judged::{Judged, Standing};
+pub use verdict::unasked::ReadResult;
 
 /// A scenario, ready to be explored.
 pub struct World {

@@ -4,6 +4,7 @@
 mod crashes;
 mod jobs;
 mod pair;
+mod reads;
 mod script;
 
 use std::collections::BTreeSet;
@@ -21,6 +22,7 @@ use super::{Faults, Part, Tool, Way};
 use crate::admin::manager::set_of;
 use crate::admin::reshard::Move;
 pub(super) use pair::{Pair, pairs};
+pub(super) use reads::check_reads;
 
 /// Returns what can happen in these moves, and no world has.
 pub(super) fn not_in_worlds(snapshot: &Cluster, moves: &[Move], way: &Way, faults: Faults) -> Vec<String> {

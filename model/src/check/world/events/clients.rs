@@ -14,6 +14,18 @@ use crate::check::world::store::edit::Next;
 use crate::check::world::store::successors::Events;
 use crate::check::world::{Move, World};
 
+impl PendingRedirect {
+    /// Returns the request with which the client follows this redirection.
+    pub(crate) fn request(self) -> Request {
+        Request {
+            node: self.to.into(),
+            key: self.key.into(),
+            asking: !self.moved,
+            is_vouched: self.legitimate,
+        }
+    }
+}
+
 impl World {
     /// Finds the steps of all clients. Of equal clients with the same pending redirection, or with
     /// none, only one acts.
@@ -22,9 +34,8 @@ impl World {
             if self.shape.equal_clients >> client & 1 == 1 && s.redirects[client - 1] == s.redirects[client] {
                 continue;
             }
-            if let Some(PendingRedirect { to, key, legitimate: is_vouched, moved }) = s.redirects[client] {
-                let request = Request { node: to.into(), key: key.into(), asking: !moved, is_vouched };
-                self.request_moves(s, client, request, steps);
+            if let Some(redirect) = s.redirects[client] {
+                self.request_moves(s, client, redirect.request(), steps);
                 continue;
             }
             for key in (0..self.shape.keys).filter(|key| who.keys >> key & 1 == 1) {

@@ -178,6 +178,7 @@ impl World {
         let conditions = extension.rule.is_some().then_some(conditions);
         for (name, test) in conditions.into_iter().chain(extension.properties.iter().cloned()) {
             let is_taken = PROPERTIES.contains(&name.as_str())
+                || world.scenario.expect.contains_key(&name)
                 || world.questions.iter().any(|question| question.name == name)
                 || world.own.test(&name).is_some();
             if is_taken {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use super::judged::{Judged, Standing};
+use super::unasked::ReadResult;
 use crate::check::explore::{Explorer, Report, Verdict};
 use crate::check::meanings::property_as_subject;
 use crate::check::questions::Asks;
@@ -37,6 +38,8 @@ pub struct Findings {
     pub sampled_by: Vec<&'static str>,
     /// The result of each property, and then of each question.
     pub results: Vec<Judged>,
+    /// The results of [`World::read_properties`], if the search had them. `verdict` ignores them.
+    pub reads: Vec<ReadResult>,
     /// The differences between the key `untried` of the scenario and what no run has tried.
     pub untried: Vec<String>,
     /// Whether the search has ended without trying a part of the scenario that `untried` does not excuse.
@@ -64,7 +67,7 @@ impl World {
     /// more than `max_states` states is cut off.
     pub fn check(&self, max_states: usize) -> Findings {
         let search = Explorer::new(self).properties(self.all_properties()).max_states(max_states);
-        let search = search.properties(self.unlisted_properties());
+        let search = search.properties(self.unlisted_properties()).properties(self.read_properties());
         self.findings(&Self::explored(search.properties(self.properties_with_elections_left()), 1))
     }
 
@@ -95,6 +98,7 @@ impl World {
             evidence,
             sampled_by: scenario.sampled_by(),
             results,
+            reads: self.read_results(report, evidence, excused_writes),
             untried: if is_whole { differences(scenario, &untried) } else { Vec::new() },
             has_untried_part: untried.keys().any(|name| !scenario.untried.contains(name)),
             untried_parts: untried,
@@ -199,7 +203,9 @@ impl Scenario {
         let wakes = self.has_any_long_pauses().then(|| {
             "pauses outlast the node timeout, and running replicas answer in time after them (`long_pauses`)".into()
         });
-        self.option_rows().filter_map(|row| row.assumed).chain(settles).chain(wakes).collect()
+        let pauses = (0..self.nodes.len()).any(|node| self.pauses_reads(node));
+        let pauses = pauses.then(|| "a pause holds reads too, as in no real server (`pauses_reads`)".into());
+        self.option_rows().filter_map(|row| row.assumed).chain(settles).chain(wakes).chain(pauses).collect()
     }
 }
 
@@ -239,6 +245,9 @@ impl fmt::Display for Findings {
         writeln!(f)?;
         for result in self.not_violated.iter().filter_map(|name| self.result(name)) {
             writeln!(f, "{}: {}", result.in_words(), result.title())?;
+        }
+        for result in &self.reads {
+            writeln!(f, "READS: {result}")?;
         }
         for text in &self.not_tried {
             writeln!(f, "NOT TRIED: {text}")?;

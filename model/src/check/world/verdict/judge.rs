@@ -151,7 +151,7 @@ impl World {
                 })
                 .judges(S10_APPLIES),
             ),
-            _ => None,
+            _ => self.property_of_reads(name),
         }
     }
 
@@ -164,6 +164,9 @@ impl World {
     pub fn complaint(&self, name: &str, s: &WorldState) -> Violation {
         if name == S16 {
             return self.effects_differ(s);
+        }
+        if self.is_of_reads(name) {
+            return self.complaint_about_reads(name, s);
         }
         if let Some((.., property)) = of_data(name) {
             return property(self, s);

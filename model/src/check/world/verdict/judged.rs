@@ -129,8 +129,8 @@ impl World {
             };
             let mut earlier = runs.iter().take_while(|(other, _)| *other != name);
             let same = earlier.find(|(_, run)| run.zip(found).is_some_and(|(a, b)| a.is_same_run(b)));
-            let reads_writes =
-                question.map_or(name == "S6m" && found.is_none(), |it| it.state.reads_writes());
+            let has_excuse = name == "S6m" || self.is_of_reads(name);
+            let reads_writes = question.map_or(has_excuse && found.is_none(), |it| it.state.reads_writes());
             let story = found.map(|run| self.story(name, run));
             Judged {
                 name: name.into(),
