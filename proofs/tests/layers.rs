@@ -50,7 +50,7 @@ const LAYERS: &[Layers] = &[
     Layers {
         package: "model",
         folder: "check",
-        order: "limits meanings old_phrases < cards < explore < spec < properties < language questions scenario < environment < world < compare < renamed < retrace < simulate",
+        order: "limits meanings old_phrases random < cards < explore < spec < properties < language questions scenario < environment < world < compare < renamed < retrace < simulate",
         // A scenario is checked by building its world, and its scripts name the nodes of that world.
         exceptions: &["check/scenario.rs -> world", "check/scenario/script.rs -> world"],
     },

@@ -12,6 +12,7 @@ pub mod meanings;
 pub mod old_phrases;
 pub mod properties;
 pub mod questions;
+mod random;
 mod renamed;
 pub mod retrace;
 pub mod scenario;

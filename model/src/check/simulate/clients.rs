@@ -3,11 +3,11 @@
 
 use super::data::{Truth, Value};
 use super::host::host;
-use super::random::Random;
 use super::run::{Event, Run};
 use super::settings::{MILLI, Micros};
 use crate::check::environment::clients::{Answer, Request};
 use crate::check::environment::methods::*;
+use crate::check::random::Random;
 
 /// How long a client waits after an error, before it asks a random node.
 const RETRY_PAUSE: Micros = 10 * MILLI;

@@ -38,7 +38,6 @@ mod moment;
 mod node;
 mod operators;
 mod plan;
-mod random;
 mod rebalance;
 mod run;
 mod settings;

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 
 use super::bus::ConnectionId;
 use super::data::Data;
-use super::random::Random;
 use super::settings::Micros;
 use super::setup::Member;
+use crate::check::random::Random;
 use crate::config::Config;
 use crate::input::{Delay, Timer};
 use crate::message::GossipEntry;

@@ -3,13 +3,13 @@
 
 use super::data::Report;
 use super::host::host;
-use super::random::Random;
 use super::rebalance::Gate;
 use super::run::{Event, Run, Step};
 use super::settings::{MILLI, Micros};
 use crate::check::environment::methods::*;
 use crate::check::environment::replication::held::{Acknowledgements, Follower};
 use crate::check::environment::scripts::{BUSY_KEY, Migrate, OperatorPhase, Outcome, Place, Scripts, Turn};
+use crate::check::random::Random;
 use crate::check::scenario::{Refusal, ScriptStep};
 use crate::effect::Reply;
 use crate::input::Input;

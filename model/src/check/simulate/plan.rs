@@ -3,13 +3,13 @@
 
 use super::faults::{Fault, Kind};
 use super::operators::Operator;
-use super::random::Random;
 use super::rebalance::rebalance;
 use super::settings::{
     MAX_COPY_DAYS, MAX_ZONE_NODES, MILLI, Micros, SECOND, Settings, SimulationError, within,
 };
 use super::setup::{OfWorld, Setup};
 use crate::check::properties::{Copy, KeyView};
+use crate::check::random::Random;
 use crate::check::scenario::{Conduct, link_bit};
 use crate::types::slot::Slot;
 

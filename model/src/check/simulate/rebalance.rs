@@ -1,10 +1,10 @@
 //! The script of a rebalance, which comes from [`crate::recipe`], and the waits between its lines.
 
 use super::operators::Operator;
-use super::random::Random;
 use super::run::Run;
 use super::settings::Settings;
 use super::setup::Setup;
+use crate::check::random::Random;
 use crate::check::scenario::{Refusal, ScriptStep};
 use crate::input::{Dice, Input};
 use crate::migration::{Export, JobCommand};
