@@ -50,7 +50,7 @@ const LAYERS: &[Layers] = &[
     Layers {
         package: "model",
         folder: "check",
-        order: "limits meanings old_phrases random < cards < explore < spec < properties < language questions scenario < environment < world < compare < renamed < retrace < simulate",
+        order: "limits meanings old_phrases random < cards < explore < spec < properties < language questions scenario < environment < world < compare < renamed < retrace < hunt < simulate",
         // A scenario is checked by building its world, and its scripts name the nodes of that world.
         exceptions: &["check/scenario.rs -> world", "check/scenario/script.rs -> world"],
     },
@@ -134,7 +134,7 @@ const INNER_LAYERS: &[Layers] = &[
         // of `store` put the steps together, and some of `verdict` take part in them.
         order: "state store shell extension verdict/ballots verdict/tried < names \
                 < events reduce sample store/successors store/direct store/travel store/search verdict/moment \
-                < verdict story < init",
+                < verdict story < hunt init",
         exceptions: &[
             // An edit reads the numbers of links, which stand beside their steps.
             "check/world/store/edit.rs -> events",

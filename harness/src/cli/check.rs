@@ -94,7 +94,7 @@ pub(crate) struct Check {
     /// same, and a counterexample may not be the shortest. It works with --svg, and not with --html.
     #[arg(long, conflicts_with_all = ["list", "html"])]
     partial_order: bool,
-    /// Stop exploring a world at its first violation.
+    /// Stop exploring a world at its first violation. In a large world, a random walk may find it.
     #[arg(long)]
     first: bool,
     /// Stop exploring a world when this number of states is stored.
@@ -312,6 +312,9 @@ fn explore(
         let mut method = Method::threads(args.threads);
         (method.disk, method.mesh, method.is_reduced) = (args.disk.on_disk(), mesh, args.partial_order);
         method.is_compared = !args.switch.is_empty();
+        // A built-in world is known to end, so a hunt would only delay its result.
+        method.hunts =
+            !args.scenarios.is_empty() && Scenario::built_in(&scenario.name).as_ref() != Ok(scenario);
         Run::new(scenario, &args.without, method, limits, tell)
     });
     out::passed();

@@ -167,7 +167,8 @@ fn text(name: &str, columns: &[Column]) -> String {
         text.push_str(cells.collect::<Vec<_>>().join("  ").trim_end());
         text.push('\n');
     }
-    text.push_str("A number of steps is the length of the shortest run with that result.");
+    text.push_str("A number of steps is the length of the shortest run with that result");
+    text.push_str(if columns.iter().all(|c| c.run.hunted.is_empty()) { "." } else { " that was found." });
     if rows.iter().flatten().any(|cell| cell.ends_with(EXCUSED)) {
         text.push_str(
             "\n* Some run lost a write because its master was replaced before the replica had it. Such writes do \

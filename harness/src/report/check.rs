@@ -2,6 +2,7 @@
 
 mod answers;
 mod disk;
+mod hunter;
 pub mod limits;
 mod run;
 mod watch;
@@ -86,7 +87,7 @@ pub struct Property {
     pub outcome: String,
     /// Whether the scenario expects this outcome. Also true if the outcome is still open.
     pub expected: bool,
-    /// Steps of the shortest counterexample.
+    /// Steps of the counterexample. It is a shortest one, unless [`Run::hunted`] names it.
     pub steps: Option<usize>,
     /// What is wrong at the end of the counterexample, as a sentence.
     pub complaint: Option<String>,

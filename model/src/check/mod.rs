@@ -4,6 +4,7 @@ pub mod cards;
 pub mod compare;
 mod environment;
 pub mod explore;
+pub mod hunt;
 pub mod language;
 pub mod limits;
 #[doc(hidden)]

@@ -34,7 +34,8 @@ pub enum Limit {
     FirstViolation,
     /// [`Limits::interrupted`].
     Interrupted,
-    /// Nothing but `[[reach]]` was asked, and each state was found.
+    /// Nothing but `[[reach]]` was asked, and each state was found. With a hunt, a very large search also
+    /// ends if it has a run for all that was asked, and one of them is not expected.
     Answered,
 }
 

@@ -1,8 +1,10 @@
 //! One search of a scenario, and its result.
 
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::io;
+use std::ops::ControlFlow;
 use std::time::Duration;
 
 use serde::Serialize;
@@ -12,6 +14,7 @@ use slotproof_model::check::explore::{
 use slotproof_model::check::scenario::{Evidence, Scenario, ScenarioError};
 use slotproof_model::check::world::{Findings, Judged, Reduction, Standing, World};
 
+use super::hunter::Hunter;
 use super::limits::{Limit, Limits};
 use super::watch::Watch;
 use super::{Answer, Checked, News, OnDisk, Property, memory};
@@ -30,6 +33,9 @@ pub struct Method<'a> {
     pub is_reduced: bool,
     /// Whether the search is one side of a comparison, and so judges [`World::unlisted_properties`] too.
     pub is_compared: bool,
+    /// Whether a large search takes turns with a [hunt](slotproof_model::check::hunt). It has no effect with
+    /// a mesh, the reduction or a comparison.
+    pub hunts: bool,
 }
 
 /// How a result compares with what its scenario expects.
@@ -64,6 +70,8 @@ pub struct Run {
     pub division: Option<Division>,
     /// The passes of [`Method::is_reduced`].
     pub reduction: Option<Reduction>,
+    /// The properties and questions whose runs a hunt has found. Shorter runs may exist.
+    pub hunted: Vec<String>,
 }
 
 /// What a method returns beside its report.
@@ -117,14 +125,20 @@ impl Run {
         let watch = Watch::new(&watched, only_reach.then_some(scenario.reach.len()), &mut tell);
         let properties = world.all_properties();
         let asked: BTreeSet<String> = properties.iter().map(|property| property.name().into()).collect();
+        let hunts = method.hunts && method.mesh.is_none() && !method.is_reduced && !method.is_compared;
+        let hunter = hunts.then(|| Hunter::new(&world, without, limits)).transpose()?.map(RefCell::new);
         let mut explorer = Explorer::new(&world)
             .properties(properties)
             .properties(world.properties_with_elections_left())
             .properties(if method.is_compared { world.unlisted_properties() } else { Vec::new() })
-            .on_progress(|at| watch.progress(at))
+            .on_progress(|at| {
+                watch.progress(at)?;
+                hunter.as_ref().map_or(ControlFlow::Continue(()), |it| it.borrow_mut().take_turn(at, &watch))
+            })
             .on_violation(|property, steps| {
                 if asked.contains(property) {
                     watch.violation(property, steps);
+                    hunter.iter().for_each(|it| it.borrow_mut().note_run(property));
                 }
             });
         if let Some(states) = limits.states {
@@ -142,6 +156,7 @@ impl Run {
             reached.unwrap_or(if is_violated { Limit::FirstViolation } else { Limit::States })
         });
         let mut findings = world.findings(&report);
+        let hunted = hunter.map(|it| it.into_inner().add_to(&mut findings)).unwrap_or_default();
         if !without.is_empty() && report.complete() {
             findings.untried.push(format!("--without leaves nothing out: no step has the text {without:?}"));
         }
@@ -149,7 +164,16 @@ impl Run {
         findings.beyond_bounds.splice(..0, shortage.map(|why| format!("the other states, because {why}")));
         let status = Status::of(&findings, &report, stopped_by);
         let checked = checked(&world, &report, &findings, (status, stopped_by), took);
-        Ok(Self { scenario: scenario.clone(), findings, status, stopped_by, checked, division, reduction })
+        Ok(Self {
+            scenario: scenario.clone(),
+            findings,
+            status,
+            stopped_by,
+            checked,
+            division,
+            reduction,
+            hunted,
+        })
     }
 
     /// Returns the evidence with its cause, such as `cut off (--max-time)`.
@@ -172,13 +196,19 @@ impl Run {
         all.map(group).into_iter().filter(|(_, members)| !members.is_empty()).collect()
     }
 
-    /// Returns the lines that say what was not tried, assumed and excused, each with its label.
+    /// Returns the lines that say what was hunted, not tried, assumed and excused, each with its label.
     pub fn notes(&self) -> Vec<(&'static str, String)> {
         let Findings { untried, beyond_bounds, excused_writes, .. } = &self.findings;
         let untried = untried.iter().chain(beyond_bounds).map(|text| ("NOT TRIED", text.clone()));
         let lost = "in some runs a write was lost because its master was replaced before the replica had it";
         let excused = excused_writes.then(|| ("EXCUSED", lost.into()));
-        untried.chain(self.findings.conditions()).chain(excused).collect()
+        let hunted = self.hunted.iter().filter_map(|name| self.findings.result(name)).map(|it| {
+            (
+                "HUNTED",
+                format!("a random walk has found the run for \"{}\", so a shorter one may exist", it.title()),
+            )
+        });
+        hunted.chain(untried).chain(self.findings.conditions()).chain(excused).collect()
     }
 
     /// Returns the answer to one of its questions as a sentence.
@@ -255,12 +285,14 @@ impl Serialize for Run {
             sampled_by: &'a [&'a str],
             assumes: &'a [String],
             about_rules: &'a [String],
+            hunted: &'a [String],
             #[serde(skip_serializing_if = "Option::is_none")]
             partial_order: &'a Option<Reduction>,
         }
         let Findings { evidence, sampled_by, assumes, about_rules, .. } = &self.findings;
         let (checked, partial_order) = (&self.checked, &self.reduction);
-        Fields { checked, evidence, sampled_by, assumes, about_rules, partial_order }.serialize(to)
+        Fields { checked, evidence, sampled_by, assumes, about_rules, hunted: &self.hunted, partial_order }
+            .serialize(to)
     }
 }
 

@@ -1,6 +1,7 @@
 //! Watches a running search: reports its progress, and ends it when a limit is reached.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -32,7 +33,7 @@ pub enum News<'a> {
     Violation {
         /// Its name.
         property: &'a str,
-        /// The number of steps of its shortest counterexample.
+        /// The number of steps of its counterexample. After a hunt, the search may report a shorter one.
         steps: usize,
     },
 }
@@ -44,7 +45,8 @@ pub(super) struct Watch<'a, F> {
     begun: Instant,
     told: Cell<Instant>,
     looked: Cell<Instant>,
-    violations: Cell<usize>,
+    /// The names of what was found. A search may find again what a hunt has found.
+    violations: RefCell<BTreeSet<String>>,
     reached: Cell<Option<Limit>>,
     /// The number of findings after which nothing is left to be found.
     enough: Option<usize>,
@@ -60,7 +62,7 @@ impl<'a, F: FnMut(News<'_>)> Watch<'a, F> {
             told: Cell::new(begun),
             // The first look is due at once.
             looked: Cell::new(begun.checked_sub(MEMORY).unwrap_or(begun)),
-            violations: Cell::new(0),
+            violations: RefCell::default(),
             reached: Cell::new(None),
             enough,
         }
@@ -76,7 +78,7 @@ impl<'a, F: FnMut(News<'_>)> Watch<'a, F> {
     }
 
     pub(super) fn violation(&self, property: &str, steps: usize) {
-        self.violations.set(self.violations.get() + 1);
+        self.violations.borrow_mut().insert(property.into());
         (self.tell.borrow_mut())(News::Violation { property, steps });
     }
 
@@ -84,18 +86,24 @@ impl<'a, F: FnMut(News<'_>)> Watch<'a, F> {
         // A frontier of 0 is always reported: the search then only checks the states at which runs
         // end.
         if passed(&self.told, NEWS) || at.frontier == 0 {
-            let (took, violations) = (self.took(), self.violations.get());
+            let (took, violations) = (self.took(), self.violations.borrow().len());
             (self.tell.borrow_mut())(News::Progress { at: *at, took, memory: memory("VmRSS:"), violations });
         }
         self.reached.set(self.limit());
         if self.reached.get().is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     }
 
+    /// Ends the search for a reason that the watch does not see by itself.
+    pub(super) fn stop(&self, limit: Limit) -> ControlFlow<()> {
+        self.reached.set(Some(limit));
+        ControlFlow::Break(())
+    }
+
     fn limit(&self) -> Option<Limit> {
         let Limits { time, memory: most, interrupted, .. } = self.limits;
         if interrupted.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed)) {
             Some(Limit::Interrupted)
-        } else if self.enough.is_some_and(|enough| self.violations.get() >= enough) {
+        } else if self.enough.is_some_and(|enough| self.violations.borrow().len() >= enough) {
             Some(Limit::Answered)
         } else if time.is_some_and(|time| self.took() >= time) {
             Some(Limit::Time)

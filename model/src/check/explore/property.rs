@@ -15,7 +15,7 @@ pub struct Property<M: Model> {
     pub(crate) test: Test<M>,
     /// For a property of steps: the bits of [`super::Successor::suspect`] that it has to judge.
     pub(super) judges: u8,
-    pub(super) is_harmless: bool,
+    pub(crate) is_harmless: bool,
 }
 
 pub(crate) enum Test<M: Model> {

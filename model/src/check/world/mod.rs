@@ -15,6 +15,7 @@
 
 mod events;
 mod extension;
+mod hunt;
 mod init;
 mod names;
 mod reduce;
@@ -40,6 +41,7 @@ use super::scenario::{
 use crate::input::Timer;
 
 pub use extension::{ClusterStep, Extension};
+pub(super) use hunt::Walks;
 pub use reduce::order::{PartialOrder, Reduction};
 pub(crate) use shell::node_id;
 use shell::{In, Outcome, Pick, Sent};

@@ -42,6 +42,8 @@ enum Class {
     Doubt,
     End,
     Snapshot,
+    /// Only a walk gives the steps of scripts a lane.
+    Script,
 }
 
 /// The steps of one class that one node takes because of another, or by itself.
@@ -67,18 +69,24 @@ impl Lane {
         Self::new(class, target(link) as u8, source(link) as u8)
     }
 
-    /// Returns its place in a schedule, or `None` if the schedule does without it. Schedule 0 keeps the
-    /// order of the classes. The others shuffle the lanes: by their receivers, by their senders, by their
-    /// classes, or one by one.
+    /// Returns its place in a schedule, or `None` if the schedule does without it.
     fn rank(self, schedule: u8) -> Option<Rank> {
         if self.class == Class::End && schedule.is_multiple_of(2) {
             return Some(LAST);
         }
+        let rank @ (_, own, _) = self.place_in(schedule.into());
+        (!self.is_optional() || own & 1 == 1).then_some(rank)
+    }
+
+    /// Returns its place among all lanes. Schedule 0 keeps the order of the classes. The others shuffle
+    /// the lanes: by their receivers, by their senders, by their classes, or one by one.
+    pub(crate) fn place_in(self, schedule: u32) -> Rank {
         if schedule == 0 {
-            return (!self.is_optional()).then_some((0, 0, self));
+            return (0, 0, self);
         }
-        let shuffled =
-            |bytes: [u8; 3]| mix64(u32::from_le_bytes([bytes[0], bytes[1], bytes[2], schedule]).into());
+        let shuffled = |[a, b, c]: [u8; 3]| {
+            mix64(u64::from(u32::from_le_bytes([a, b, c, 0])) | u64::from(schedule) << 24)
+        };
         let own = shuffled([self.class as u8, self.node, self.peer]);
         let group = match schedule % 4 {
             1 => 0,
@@ -86,7 +94,12 @@ impl Lane {
             3 => shuffled([u8::MAX, self.peer, 0]),
             _ => shuffled([self.class as u8, u8::MAX, 0]),
         };
-        (!self.is_optional() || own & 1 == 1).then_some((group, own, self))
+        (group, own, self)
+    }
+
+    /// Whether it has the steps of a script, or of a job that a script has begun.
+    pub(crate) fn is_of_script(self) -> bool {
+        matches!(self.class, Class::Script | Class::Job)
     }
 
     /// Whether its steps need not happen at all.
@@ -152,6 +165,17 @@ impl World {
             let taken = Taken { to: taken.to.as_ref(), kind, cut_off: taken.cut_off };
             visit(Hop { what, wrong, times, taken });
         }
+    }
+
+    /// Returns the lane of a fair step in a random walk, which has to order all such steps.
+    pub(crate) fn lane_in_walk(&self, s: &Rest, what: Move) -> Lane {
+        self.lane_of(s, what, StepKind::Fair).unwrap_or(match what {
+            Move::Restart { node } | Move::Fault(Incident { node, .. }) => Lane::new(Class::End, node, node),
+            Move::Command { operator } | Move::Migrate { operator, .. } => {
+                Lane::new(Class::Script, operator, operator)
+            }
+            _ => Lane::new(Class::Script, 0, 0),
+        })
     }
 
     /// Returns the lane of a step, or `None` if it may come at any moment.

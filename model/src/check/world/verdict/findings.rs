@@ -136,9 +136,7 @@ impl World {
                 }
                 (None, false) => findings.not_violated.push(name.into()),
                 (Some(_), true) => {}
-                (None, true) => {
-                    findings.not_tried.push(format!("no run reaches the state of the question `{name}`"))
-                }
+                (None, true) => findings.not_tried.push(Findings::unreached(name)),
             }
         }
     }
@@ -204,6 +202,11 @@ impl Scenario {
 }
 
 impl Findings {
+    /// Returns the sentence of `not_tried` for a question without a run.
+    pub(crate) fn unreached(question: &str) -> String {
+        format!("no run reaches the state of the question `{question}`")
+    }
+
     /// Returns the result of the property or question with this name.
     pub fn result(&self, name: &str) -> Option<&Judged> {
         self.results.iter().find(|it| it.name == name)

@@ -109,7 +109,7 @@ impl Judged {
 
 impl World {
     /// Returns the results of the properties that the scenario names, of the others, and of the questions.
-    pub(super) fn judged(&self, report: &Report<Self>, evidence: Evidence, has_excused: bool) -> Vec<Judged> {
+    pub(crate) fn judged(&self, report: &Report<Self>, evidence: Evidence, has_excused: bool) -> Vec<Judged> {
         let (expectations, properties) = (self.expectations(report), self.all_properties());
         let question = |name: &str| self.questions.iter().find(|question| question.name == name);
         let expected = |name: &str| expectations.iter().find(|it| it.0 == name).map(|it| it.1);

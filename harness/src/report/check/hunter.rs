@@ -1,0 +1,104 @@
+//! Gives a hunt its turns while a search grows, and decides when its results end the search.
+
+use std::collections::BTreeSet;
+use std::ops::ControlFlow;
+
+use slotproof_model::check::explore::Progress;
+use slotproof_model::check::hunt::Hunt;
+use slotproof_model::check::questions::Asks;
+use slotproof_model::check::scenario::{Expect, ScenarioError};
+use slotproof_model::check::world::{Findings, World};
+
+use super::limits::{Limit, Limits};
+use super::watch::Watch;
+use super::{News, memory};
+
+/// The number of stored states from which a search counts as large.
+const LARGE: usize = 50_000;
+/// The hunt may visit one state for this number of further stored ones.
+const SHARE: usize = 4;
+/// The number of visited states at which the hunt ends.
+const MAX_VISITED: usize = 1_000_000;
+/// The number of stored states from which a search ends if it could only find shorter runs.
+const TOO_LARGE: usize = 1_000_000;
+/// The hunt runs only while this much of a limit on memory is free, so that the search never lacks any.
+const FREE_BYTES: u64 = 512 << 20;
+
+/// The hunt beside one search.
+pub(super) struct Hunter<'a> {
+    hunt: Hunt,
+    limits: &'a Limits,
+    /// What the world asks about, and has no run for yet.
+    open: BTreeSet<String>,
+    /// Whether a run for one of them would not be as expected.
+    forbids_a_run: bool,
+    has_violation: bool,
+}
+
+impl<'a> Hunter<'a> {
+    pub(super) fn new(world: &World, without: &[String], limits: &'a Limits) -> Result<Self, ScenarioError> {
+        let properties = world.scenario().expect.iter().map(|(name, it)| (name, *it == Expect::Holds));
+        let mut asked =
+            properties.chain(world.questions().iter().map(|it| (&it.name, it.expected == Some(false))));
+        Ok(Self {
+            hunt: Hunt::new(world.scenario(), without)?,
+            limits,
+            open: asked.clone().map(|(name, _)| name.clone()).collect(),
+            forbids_a_run: asked.any(|(_, is_forbidden)| is_forbidden),
+            has_violation: false,
+        })
+    }
+
+    /// Notes that the search has found a run.
+    pub(super) fn note_run(&mut self, name: &str) {
+        self.hunt.skip(name);
+        self.open.remove(name);
+    }
+
+    /// Lets the hunt catch up with the search, and says whether the search goes on.
+    pub(super) fn take_turn(
+        &mut self,
+        at: &Progress,
+        watch: &Watch<'_, impl FnMut(News<'_>)>,
+    ) -> ControlFlow<()> {
+        if at.states < LARGE || at.frontier == 0 {
+            return ControlFlow::Continue(());
+        }
+        let limits = self.limits;
+        let has_room = || limits.memory.is_none_or(|most| memory("VmRSS:") + FREE_BYTES <= most);
+        let share = ((at.states - LARGE) / SHARE).min(MAX_VISITED);
+        let mut flow = ControlFlow::Continue(());
+        while !self.open.is_empty() && flow.is_continue() {
+            let found = self.hunt.advance(share, &mut || {
+                if flow.is_continue() {
+                    flow = watch.progress(at);
+                }
+                flow.is_continue() && has_room()
+            });
+            for result in found {
+                self.open.remove(&result.name);
+                self.has_violation |= result.asks != Some(Asks::Reach) || !result.is_expected;
+                watch.violation(&result.name, result.steps.unwrap_or(0));
+            }
+            if self.has_violation && limits.first_violation {
+                return watch.stop(Limit::FirstViolation);
+            }
+            if found.is_empty() {
+                break;
+            }
+        }
+        if self.open.is_empty() || share == MAX_VISITED || !has_room() {
+            self.hunt.free_memory();
+        }
+        // The exit status is certain only if some result is not as expected.
+        if self.open.is_empty() && self.forbids_a_run && at.states >= TOO_LARGE {
+            return watch.stop(Limit::Answered);
+        }
+        flow
+    }
+
+    /// Adds the runs of the hunt to the findings of the search, and returns their names.
+    pub(super) fn add_to(self, findings: &mut Findings) -> Vec<String> {
+        self.hunt.add_to(findings)
+    }
+}

@@ -1,0 +1,113 @@
+//! Random walks through a world, for a [hunt](crate::check::hunt). A walk takes only steps of the world,
+//! and is judged by the properties that a search judges.
+
+mod landmarks;
+mod order;
+mod shorten;
+mod walk;
+
+use super::{Judged, World};
+use crate::check::explore::{Bottoms, Counterexample, Finding, Outcome, Path, Property, Report};
+use crate::check::random::Random;
+use crate::check::scenario::Evidence;
+use landmarks::Landmarks;
+use order::Order;
+use walk::Walker;
+
+/// The number of steps after which a walk is given up.
+const MAX_STEPS: usize = 400;
+/// The numbers of node states and of landmarks that bound the memory of [`Walks`].
+const MAX_NODE_STATES: usize = 10_000;
+const MAX_LANDMARKS: usize = 20_000;
+
+/// A series of walks. Later ones begin where earlier ones have met something new.
+pub(in crate::check) struct Walks {
+    walker: Walker,
+    landmarks: Landmarks,
+    /// The properties and questions of the world.
+    properties: Vec<Property<World>>,
+}
+
+impl Walks {
+    pub(in crate::check) fn new(world: World) -> Self {
+        Self {
+            properties: world.all_properties(),
+            landmarks: Landmarks::default(),
+            walker: Walker::new(world),
+        }
+    }
+
+    /// Returns the number of states whose steps were computed.
+    pub(in crate::check) fn visited(&self) -> usize {
+        self.walker.visited.get()
+    }
+
+    /// Whether the series has used up its memory.
+    pub(in crate::check) fn is_full(&self) -> bool {
+        self.walker.world.contents.node_count() > MAX_NODE_STATES || self.landmarks.len() > MAX_LANDMARKS
+    }
+
+    /// Takes one walk, and returns the results for those `open` properties and questions that it
+    /// decides. Their run is shortened as long as `may_go_on` allows it.
+    pub(in crate::check) fn take_one(
+        &mut self,
+        mut random: Random,
+        open: &[String],
+        may_go_on: &mut dyn FnMut() -> bool,
+    ) -> Vec<Judged> {
+        let walker = &self.walker;
+        let open =
+            Vec::from_iter(self.properties.iter().filter(|it| open.iter().any(|name| name == it.name())));
+        let (trail, start) = self.landmarks.choose_start(&walker.world, &mut random);
+        let mut run = Counterexample { path: Path { start, steps: Vec::new() }, lasso: None };
+        let steps_left = MAX_STEPS.saturating_sub(trail.len());
+        let violated = walker.extend_run(&mut run, Order::drawn(random), steps_left, &open);
+        self.landmarks.add_along(&walker.world, &trail, &run.path);
+        let Some(violated) = violated else { return Vec::new() };
+
+        let mut path = trail.to_path(&walker.world);
+        path.steps.append(&mut run.path.steps);
+        let run = walker.shorten(Counterexample { path, lasso: run.lasso }, violated, may_go_on);
+        let is_decided = |other: &&Property<World>| {
+            other.name() == violated.name()
+                || [*other, violated].iter().all(|it| walker.is_violated_at_rest(it, run.path.end()))
+        };
+        results_of(&walker.world, &run, open.into_iter().filter(is_decided).map(Property::name))
+    }
+}
+
+/// Returns the results that a search would have for these names if it had found this run.
+fn results_of<'a>(
+    world: &World,
+    run: &Counterexample<World>,
+    names: impl Iterator<Item = &'a str>,
+) -> Vec<Judged> {
+    let whole = |path: &Path<World>| shorten::prefix(path, path.steps.len());
+    let finding = |name: &str| Finding {
+        name: name.into(),
+        outcome: Outcome::Violated(Counterexample {
+            path: whole(&run.path),
+            lasso: run.lasso.as_ref().map(whole),
+        }),
+    };
+    let report = Report {
+        states: 0,
+        generated: 0,
+        depth: 0,
+        complete_depth: 0,
+        bounds: Default::default(),
+        findings: names.map(finding).collect(),
+        quiescent_not_bottom: None,
+        bottoms: Bottoms {
+            quiescent: 0,
+            stuck: 0,
+            nearest_stuck: None,
+            larger: Vec::new(),
+            larger_left_out: 0,
+            unjudged: 0,
+        },
+    };
+    let mut results = world.judged(&report, Evidence::CutOff, world.excused_writes());
+    results.retain(|it| it.story.is_some());
+    results
+}
