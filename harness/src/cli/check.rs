@@ -74,6 +74,7 @@ pub(crate) struct Check {
     pub(super) compare: Vec<String>,
     /// Explore each world with several values of one key of its file, and print one table:
     /// `--sweep stale_headers=0..2`, `--sweep crashes=1,3` or `--sweep node.A.epoch=1..4`.
+    /// `--sweep epoch_order=all` tries each order of the epochs with which the masters begin.
     #[arg(long, value_name = "KEY=VALUES", value_parser = table::sweep, conflicts_with_all = ["list", "all"])]
     pub(super) sweep: Option<Sweep>,
     /// Explore each world also with this value of a switch, and say what is fixed, what is newly broken,

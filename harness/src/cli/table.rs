@@ -22,6 +22,13 @@ pub(crate) struct Sweep {
 }
 
 impl Sweep {
+    /// Returns the sweep with the values that it has in a world, for which `all` may stand.
+    fn in_world(&self, name: &str) -> Result<Self, ScenarioError> {
+        let scenario = Scenario::parse(&text_of(name)?)?;
+        let values = self.values.iter().map(|value| scenario.swept_values(&self.key, value));
+        Ok(Self { key: self.key.clone(), values: values.collect::<Result<Vec<_>, _>>()?.concat() })
+    }
+
     /// Returns `KEY=VALUE` for each value.
     fn names(&self) -> Vec<String> {
         self.values.iter().map(|value| format!("{}={value}", self.key)).collect()
@@ -65,7 +72,8 @@ pub(crate) fn run(args: &Check, names: &[String], limits: &Limits) -> Result<Exi
     let (mut is_bounded, mut is_finished) = (false, true);
     let mut reported = Vec::new();
     for name in names {
-        let variants = variants(args, name)?;
+        let sweep = args.sweep.as_ref().map(|sweep| sweep.in_world(name)).transpose()?;
+        let variants = variants(args, sweep.as_ref(), name)?;
         let mut columns = Vec::new();
         for (name, scenario) in variants {
             if limits.interrupted.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed)) {
@@ -83,7 +91,7 @@ pub(crate) fn run(args: &Check, names: &[String], limits: &Limits) -> Result<Exi
         } else {
             out::line(text(name, &columns));
         }
-        let mut values = args.sweep.iter().flat_map(Sweep::names).cycle();
+        let mut values = sweep.iter().flat_map(Sweep::names).cycle();
         let shown = columns.into_iter().map(|column| Shown { run: column.run, swept: values.next() });
         reported.extend(shown.filter(|_| args.html.is_some()));
     }
@@ -98,10 +106,14 @@ pub(crate) fn run(args: &Check, names: &[String], limits: &Limits) -> Result<Exi
 }
 
 /// Returns the scenario of each column, with the name of the column.
-fn variants(args: &Check, name: &str) -> Result<Vec<(String, Scenario)>, ScenarioError> {
+fn variants(
+    args: &Check,
+    sweep: Option<&Sweep>,
+    name: &str,
+) -> Result<Vec<(String, Scenario)>, ScenarioError> {
     let file = text_of(name)?;
     let located = |ScenarioError(why)| ScenarioError(format!("{name}: {why}"));
-    let swept: Vec<(String, Scenario)> = match &args.sweep {
+    let swept: Vec<(String, Scenario)> = match sweep {
         None => vec![(String::new(), Scenario::parse(&file).map_err(located)?)],
         Some(sweep) => {
             let with =

@@ -9,6 +9,7 @@ mod classes;
 mod clients;
 mod deviations;
 mod directives;
+mod epochs;
 mod faults;
 mod file;
 mod jobs;
@@ -44,6 +45,7 @@ pub use faults::{BudgetSpec, Budgets, MAX_BUDGETS};
 pub use kinds::Faults;
 pub(crate) use kinds::{End, FaultKind, Incident, Suspicion};
 pub use node::{Belief, DiskSpec, ElectionSpec, FailoverPart, NodeSpec};
+pub(crate) use script::ProcessCommand;
 pub use script::{Refusal, ScriptStep};
 pub use streams::{DataFiles, StreamSpec};
 pub(super) use write::is_default;
@@ -653,6 +655,7 @@ impl Scenario {
                 replicates |= steps.iter().any(ScriptStep::replicates);
             }
         }
+        self.check_starts()?;
         // Some budgets depend on the scripts, so a mistake in a line comes first.
         self.accounts()?;
         if !self.faults.nodes.is_empty() && self.faults.kinds().all(|(_, all)| all.0.is_empty()) {

@@ -25,6 +25,7 @@ mod stage;
 mod storage;
 mod time;
 mod trial;
+mod unset;
 mod variant;
 mod walk;
 mod worlds;
@@ -130,7 +131,7 @@ impl fmt::Display for Verdict {
                 f.write_str("There is nothing to replay: under the rules of this server the property holds.")
             }
             Self::Differs { step: 0, why } => {
-                write!(f, "The real nodes do not begin as the model does: {why}")
+                write!(f, "The real nodes do not begin as the model does, so the run was not tried: {why}")
             }
             Self::Differs { step, why } => {
                 write!(f, "The real nodes did NOT do the same, at step {step}: {why}")
@@ -248,7 +249,7 @@ pub fn live_on(
         for (node, line) in player.views() {
             tell(&format!("        {node}: {line}"));
         }
-        return verdict;
+        return unset::blame_start(world, path, verdict);
     }
 }
 

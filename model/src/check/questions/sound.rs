@@ -105,7 +105,7 @@ impl Condition {
     /// Returns an event that the condition asks about, and that the scenario has no fault for.
     pub(crate) fn impossible_fault(&self, scenario: &Scenario) -> Option<&'static str> {
         let faults = &scenario.faults;
-        let may_be_down = faults.end_nodes() || scenario.nodes.iter().any(|n| n.down);
+        let may_be_down = scenario.ends_nodes() || scenario.nodes.iter().any(|n| n.down);
         let is_suspicion = |belief: &Belief| belief.flag.is_some();
         let suspects = |node: &NodeSpec| node.mutation.is_some() || node.believes.iter().any(is_suspicion);
         let may_suspect = may_be_down

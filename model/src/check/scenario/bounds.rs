@@ -78,6 +78,20 @@ impl Scenario {
         })
     }
 
+    /// Returns the choices of the file that could decide a result without a violation, although they are
+    /// no bounds. Each entry says how to try another choice.
+    pub(crate) fn other_choices(&self) -> Vec<String> {
+        let mut all = Vec::from_iter(self.untried_epoch_orders());
+        if !self.keys.is_empty() && self.all_clients().is_ok_and(|clients| clients.is_empty()) {
+            all.push("a client that writes or deletes a key; add `--sweep clients=0..1` to try it".into());
+        }
+        if !self.refuses_migrates() && self.all_steps().any(|step| matches!(step, ScriptStep::Move { .. })) {
+            let what = "a target that refuses a MIGRATE because it is full";
+            all.push(format!("{what}; add `--sweep refused_migrates=0..1` to try it"));
+        }
+        all
+    }
+
     /// Returns what no run of this world tries because of a bound. Each entry also says how to try
     /// it. `untried` is what [`World::untried`](crate::check::world::World::untried) returned.
     pub fn beyond_bounds(&self, untried: &BTreeMap<String, String>) -> Vec<String> {

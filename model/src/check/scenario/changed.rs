@@ -3,24 +3,31 @@
 
 use toml::Value;
 
+use super::epochs::EPOCH_ORDER;
 use super::file::File;
 use super::{Scenario, ScenarioError, nearest};
 use crate::check::{cards, language};
 
 impl Scenario {
     /// Reads a scenario in which a key has another value. The key may be one of the scenario
-    /// itself, of `[faults]` or of `[options]`, or a switch of the rules. It may also be a path, such
-    /// as `node.A.epoch` or `operator.1.deaths`.
+    /// itself, of `[faults]`, `[options]` or `[[directives]]`, or a switch of the rules. It may also be a
+    /// path, such as `node.A.epoch` or `operator.1.deaths`, or `epoch_order` with a value like `B<A<C`.
     ///
     /// # Errors
     /// If the file is wrong with or without the new value, or if the key does not exist.
     pub fn parse_changed(text: &str, key: &str, value: &str) -> Result<Self, ScenarioError> {
-        Self::parse(text)?;
+        let unchanged = Self::parse(text)?;
+        if key == EPOCH_ORDER {
+            return unchanged.with_epoch_order(value);
+        }
         let wrong = |e: toml::de::Error| ScenarioError(format!("{key} = {value}: {}", e.message()));
         let file = File::read(text)?;
         let mut whole = Self::whole(file.to()?, 0)?;
         let path = path_of(language::current_name(key))?;
-        let table = whole_path(&mut whole, &path[..path.len() - 1], key)?;
+        let table = match path.as_slice() {
+            [list, name] if list == "directives" => directives_with(&mut whole, name, &unchanged)?,
+            _ => whole_path(&mut whole, &path[..path.len() - 1], key)?,
+        };
         let value_found = value.parse::<i64>().map(Value::from).or(value.parse::<bool>().map(Value::from));
         let value_found = value_found.unwrap_or_else(|_| value.into());
         let last = path[path.len() - 1].as_str();
@@ -71,6 +78,7 @@ fn path_of(key: &str) -> Result<Vec<String>, ScenarioError> {
         _ if of("[streams]") => Ok(vec!["streams".into(), key.into()]),
         _ if of("[options]") => Ok(vec!["options".into(), key.into()]),
         _ if cards::switches().iter().any(|s| s.name == key) => Ok(vec!["switches".into(), key.into()]),
+        _ if of("[[directives]]") => Ok(vec!["directives".into(), key.into()]),
         Some(table) => wrong(format!(" by itself: it belongs to {table}; a path reads like node.A.epoch")),
         None => {
             let keys = language::keys().into_iter().map(|k| k.name);
@@ -81,6 +89,29 @@ fn path_of(key: &str) -> Result<Vec<String>, ScenarioError> {
             ))
         }
     }
+}
+
+/// Returns the one table `[[directives]]` that has a key. If there is none, it adds one for all nodes.
+fn directives_with<'a>(
+    whole: &'a mut toml::Table,
+    key: &str,
+    scenario: &Scenario,
+) -> Result<&'a mut toml::Table, ScenarioError> {
+    let ambiguous =
+        || ScenarioError(format!("several tables have {key}: `directives.1.{key}` names the first one"));
+    let tables =
+        whole.entry("directives").or_insert(Value::Array(Vec::new())).as_array_mut().ok_or_else(ambiguous)?;
+    let with_key = Vec::from_iter((0..tables.len()).filter(|&n| tables[n].get(key).is_some()));
+    let position = match with_key[..] {
+        [] => {
+            let names = Vec::from_iter(scenario.nodes.iter().map(|node| node.name.as_str()));
+            tables.push(toml::Table::from_iter([("nodes".to_owned(), names.into())]).into());
+            tables.len() - 1
+        }
+        [only] => only,
+        _ => return Err(ambiguous()),
+    };
+    tables[position].as_table_mut().ok_or_else(ambiguous)
 }
 
 /// Finds the table at a path. A table in a list is named by its `name` or its number.

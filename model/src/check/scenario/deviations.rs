@@ -2,7 +2,7 @@
 //!
 //! The conditions read only the file of a world. So they may name a deviation that no run meets.
 
-use super::{End, Scenario, ScriptStep, Suspicion, address_of};
+use super::{Scenario, ScriptStep, Suspicion, address_of};
 use crate::input::Input;
 use crate::protocol::command::{Command, SetSlot};
 use crate::rules::{Product, Version};
@@ -252,13 +252,12 @@ fn has_other_views(s: &Scenario) -> bool {
 }
 
 fn restarts(s: &Scenario) -> bool {
-    s.faults.given().any(|kind| matches!(kind.row().end, Some(End::Restarts)))
-        || s.nodes.iter().any(|node| node.disk.is_some())
+    s.restarts() || s.nodes.iter().any(|node| node.disk.is_some())
 }
 
 fn may_suspect(s: &Scenario) -> bool {
     let mut beliefs = s.nodes.iter().flat_map(|node| &node.believes);
-    s.faults.end_nodes()
+    s.ends_nodes()
         || s.faults.given().any(|kind| !matches!(kind.row().suspicion, Suspicion::None))
         || s.nodes.iter().any(|node| node.down)
         || beliefs.any(|it| it.flag.is_some() || it.address_of.is_some() || !it.reported_by.is_empty())

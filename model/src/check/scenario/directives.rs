@@ -32,6 +32,9 @@ pub struct DirectiveSpec {
     /// writes afterwards. The default is false: a pause may be too short for that, even if peers notice it.
     /// Assumed: a replica that runs and can be reached answers within the time that its master gives it.
     pub long_pauses: Option<bool>,
+    /// A fault budget: how often these nodes together may refuse the key of a MIGRATE, as a target at its
+    /// `maxmemory` does. The source keeps the key, and the operator gets an error. Each table has its own budget.
+    pub refused_migrates: Option<u8>,
 }
 
 impl Scenario {
@@ -51,6 +54,10 @@ impl Scenario {
 
     pub(crate) fn has_long_pauses(&self, node: usize) -> bool {
         self.directive(node, |it| it.long_pauses) == Some(true)
+    }
+
+    pub(crate) fn refuses_migrates(&self) -> bool {
+        self.directives.iter().any(|table| table.refused_migrates.is_some_and(|times| times > 0))
     }
 
     pub(crate) fn has_any_long_pauses(&self) -> bool {

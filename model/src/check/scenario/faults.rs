@@ -147,6 +147,12 @@ impl Scenario {
                 all.extend(counts.then_some((account, spec.times)));
             }
         }
+        for table in &self.directives {
+            if let Some(times @ 1..) = table.refused_migrates {
+                let nodes = self.nodes_as_bits(&table.nodes)?;
+                all.push((Account { kind: FaultKind::RefusedMigrate, nodes, links: 0 }, times));
+            }
+        }
         for kind in self.faults.given() {
             if let Some((_, what)) = kind.row().wants.filter(|(is_met, _)| !is_met(self)) {
                 return Err(ScenarioError(format!("`{}` wants {what}", kind.key())));

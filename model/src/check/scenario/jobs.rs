@@ -15,12 +15,13 @@ pub(super) const JOB_COMMANDS: [(&str, &str); 3] = [
 ];
 
 /// Stands in a [`ScriptStep::Command`] for a command that is no [`Input`]. A world reads its text.
-const PLACEHOLDER: Input = Input::BeforeSleep;
+pub(super) const PLACEHOLDER: Input = Input::BeforeSleep;
 
 impl ScriptStep {
     /// Whether the step starts or cancels an atomic migration.
     pub fn is_job_command(&self) -> bool {
         matches!(self, Self::Command { input, .. } if *input == PLACEHOLDER)
+            && self.process_command().is_none()
     }
 }
 

@@ -4,7 +4,7 @@
 //! A new kind needs a row here, its steps in a file of `world/events`, and their call in
 //! `world/events/faults.rs`. A live replay refuses its steps until `world/story/deeds.rs` says how
 //! real nodes take them. The fields of [`Faults`] are released, so the budget of a new kind belongs
-//! in [`DirectiveSpec`](super::DirectiveSpec).
+//! in [`DirectiveSpec`](super::DirectiveSpec), and its row below `[directives]`.
 
 use serde::{Deserialize, Serialize};
 
@@ -13,7 +13,11 @@ use crate::protocol::command::{Command, SetSlot};
 
 /// Defines [`Faults`] and [`FaultKind`] from the rows of the table.
 macro_rules! kinds {
-    ($($(#[doc = $doc:literal])* $key:ident: $kind:ident = $row:expr;)*) => {
+    (
+        $($(#[doc = $doc:literal])* $key:ident: $kind:ident = $row:expr;)*
+        [directives]
+        $($later_key:ident: $later:ident = $later_row:expr;)*
+    ) => {
         /// Fault budgets. Each says how often one kind of fault may happen. A budget is a number, or a
         /// table that also says where the fault may happen (see `times`), or a list of such tables.
         #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -28,19 +32,26 @@ macro_rules! kinds {
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         pub(crate) enum FaultKind {
             $($kind,)*
+            $($later,)*
         }
 
         impl FaultKind {
+            /// The kinds whose budgets are in `[faults]`.
             pub(crate) const ALL: &[Self] = &[$(Self::$kind,)*];
         }
 
-        static TABLE: &[Row] = &[$(Row { key: stringify!($key), text: &[$($doc,)*], ..$row },)*];
+        static TABLE: &[Row] = &[
+            $(Row { key: stringify!($key), text: &[$($doc,)*], ..$row },)*
+            $(Row { key: stringify!($later_key), ..$later_row },)*
+        ];
 
         impl Faults {
             /// Returns the budgets of one kind.
             pub(crate) fn of(&self, kind: FaultKind) -> &Budgets {
+                static NONE: Budgets = Budgets(Vec::new());
                 match kind {
                     $(FaultKind::$kind => &self.$key,)*
+                    $(FaultKind::$later => &NONE,)*
                 }
             }
         }
@@ -237,6 +248,11 @@ kinds! {
     late_calls: LateCall = of_nodes("late call", "late calls")
         .wants(Scenario::has_jobs, "an atomic migration")
         .not_tried(Scenario::has_handovers, "a call of a hand-over that arrives after its sender has gone on");
+
+    [directives]
+
+    refused_migrates: RefusedMigrate = of_nodes("MIGRATE refused", "MIGRATEs refused")
+        .steps(&["{node} is out of memory, and refuses the key from {peer}"]);
 }
 
 /// Returns whether a replica reads a stream that can break.

@@ -1,7 +1,7 @@
 //! Reads the scripts of operators. All lines are checked when the scenario is read, so a typing
 //! error does not look like a refusal by a node.
 
-use super::jobs::JOB_COMMANDS;
+use super::jobs::{JOB_COMMANDS, PLACEHOLDER};
 use super::{Scenario, ScenarioError, address_of, nearest};
 use crate::check::questions::Condition;
 use crate::input::{Dice, Input};
@@ -14,6 +14,8 @@ use crate::types::id::NodeId;
 ///   names in the protocol. A refusal stops the operator. With `B?: ...` the operator goes on after
 ///   a refusal. With `B~: ...` it tries again until the command is accepted.
 /// - `A: PUBLISH` makes a client publish a message, which goes to all nodes.
+/// - `A: STOP` ends the process of A as a crash does, and A stays down. `A: START` lets it start again
+///   from its files. The operator does not wait for that: add `wait A.up`.
 /// - `wait C.sees(A).epoch >= 4` waits until the condition holds. It is written like a condition of
 ///   `[[reach]]`.
 /// - `settle CONDITION` is a `wait` that also waits until no message is under way.
@@ -29,11 +31,12 @@ use crate::types::id::NodeId;
 ///   the nodes have, and `A -> B: CANCEL` cancels it. Both are refused if the rules have none.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ScriptStep {
-    /// A CLUSTER command, or PUBLISH.
+    /// A CLUSTER command, PUBLISH, STOP or START.
     Command {
         /// The position of the node that gets the command.
         at: usize,
-        /// The input that the node receives. It is a placeholder if [`ScriptStep::is_job_command`] holds.
+        /// The input that the node receives. It is a placeholder for STOP and START, and if
+        /// [`ScriptStep::is_job_command`] holds.
         input: Input,
         /// The command as the script has it.
         text: String,
@@ -57,7 +60,23 @@ pub enum ScriptStep {
     },
 }
 
+/// What a script does to the process of a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum ProcessCommand {
+    Stop,
+    Start,
+}
+
 impl ScriptStep {
+    /// Returns the node and the command of a line with STOP or START.
+    pub(crate) fn process_command(&self) -> Option<(usize, ProcessCommand)> {
+        match self {
+            Self::Command { at, text, .. } if text == STOP => Some((*at, ProcessCommand::Stop)),
+            Self::Command { at, text, .. } if text == START => Some((*at, ProcessCommand::Start)),
+            _ => None,
+        }
+    }
+
     /// Whether this step was read from a `line` with `settle` or JOURNAL. The released type cannot hold that.
     pub(crate) fn is_guarded(&self, line: &str) -> bool {
         match self {
@@ -96,7 +115,7 @@ pub enum Refusal {
 }
 
 /// The commands that a script may give, each with its form.
-const COMMANDS: [(&str, &str); 16] = [
+const COMMANDS: [(&str, &str); 18] = [
     ("SETSLOT", SETSLOT),
     (
         "SETSLOTSRANGE",
@@ -116,7 +135,12 @@ const COMMANDS: [(&str, &str); 16] = [
     ("SAVECONFIG", "SAVECONFIG"),
     ("FAILOVER", "FAILOVER [FORCE|TAKEOVER]"),
     (PUBLISH, PUBLISH),
+    (STOP, STOP),
+    (START, START),
 ];
+
+const STOP: &str = "STOP";
+const START: &str = "START";
 
 /// The command without its arguments: the channel and the text of a message make no difference to
 /// the protocol.
@@ -159,6 +183,28 @@ impl Scenario {
     /// Whether a script has a line with `settle`.
     pub(crate) fn settles(&self) -> bool {
         self.all_lines().any(|line| self.settled(line).is_some())
+    }
+
+    /// Returns the nodes to which some script gives this command, as bits.
+    pub(crate) fn nodes_told_to(&self, command: ProcessCommand) -> u8 {
+        let given = self.all_steps().filter_map(|step| step.process_command());
+        given.filter(|(_, it)| *it == command).fold(0, |bits, (node, _)| bits | 1 << node)
+    }
+
+    /// Whether a fault or a script may end the process of a node.
+    pub(crate) fn ends_nodes(&self) -> bool {
+        self.faults.end_nodes() || self.nodes_told_to(ProcessCommand::Stop) != 0
+    }
+
+    /// Refuses a START that could never do anything.
+    pub(super) fn check_starts(&self) -> Result<(), ScenarioError> {
+        let idle = self.nodes_told_to(ProcessCommand::Start) & !self.nodes_told_to(ProcessCommand::Stop);
+        match self.nodes.get(idle.trailing_zeros() as usize).map(|node| &node.name) {
+            Some(name) => {
+                Err(ScenarioError(format!("`{name}: START` wants a line `{name}: STOP`, which it undoes")))
+            }
+            None => Ok(()),
+        }
     }
 
     pub(super) fn all_lines(&self) -> impl Iterator<Item = &String> {
@@ -209,6 +255,11 @@ impl Scenario {
                 "there is no command {word:?}: clients write and delete keys, so add `clients = 1`"
             ));
         }
+        if ["SHUTDOWN", "RESTART"].contains(&word.as_str()) {
+            return wrong(format!(
+                "there is no command {word:?}: write `{name}: STOP`, and then `{name}: START`"
+            ));
+        }
         if JOB_COMMANDS.iter().any(|(name, _)| *name == word) {
             return self.job_step(at, what, refusal);
         }
@@ -220,6 +271,12 @@ impl Scenario {
                 names.join(", ")
             ));
         };
+        if word == STOP || word == START {
+            if words.len() > 1 {
+                return wrong(format!("it reads {form}, without arguments"));
+            }
+            return Ok(ScriptStep::Command { at, input: PLACEHOLDER, text: word, refusal });
+        }
         let text = what.to_string();
         if word == PUBLISH {
             if words.len() > 1 {

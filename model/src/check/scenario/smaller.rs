@@ -16,7 +16,7 @@ impl Scenario {
             changed.check().is_ok()
         };
         let of_detection = self.family == Family::FailureDetection;
-        let fails = faults.end_nodes();
+        let fails = self.ends_nodes();
         let strikes_any = |b: &&Budgets| b.0.iter().any(|spec| spec.times > 0 && spec.nodes.is_none());
         let of_nodes =
             [&faults.crashes, &faults.power_failures, &faults.absences, &faults.deaths, &faults.pauses];

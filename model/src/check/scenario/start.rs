@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::kinds::End;
-use super::{Belief, ElectionSpec, FailoverPart, NodeSpec, Scenario, ScenarioError};
+use super::{Belief, ElectionSpec, FailoverPart, NodeSpec, ProcessCommand, Scenario, ScenarioError};
 
 impl Scenario {
     /// Refuses a start that no real cluster can reach.
@@ -272,6 +272,7 @@ impl Scenario {
     /// Whether a node may start again.
     pub(super) fn restarts(&self) -> bool {
         self.faults.given().any(|kind| kind.row().end == Some(End::Restarts))
+            || self.nodes_told_to(ProcessCommand::Start) != 0
     }
 
     /// Returns why no run tries something, if the reason is that a slot has no owner at the start.

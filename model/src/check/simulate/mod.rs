@@ -46,6 +46,7 @@ mod shrink;
 mod story;
 mod streams;
 
+use crate::check::scenario::FaultKind;
 use serde::Serialize;
 
 use super::scenario::Expect;
@@ -177,7 +178,9 @@ impl Setup {
             return all;
         };
         let scenario = &world.scenario;
-        let faults = scenario.faults.given().filter(|kind| faults::Kind::of(*kind, 0, 0).is_none());
+        let refusals = scenario.refuses_migrates().then_some(FaultKind::RefusedMigrate);
+        let faults =
+            scenario.faults.given().chain(refusals).filter(|kind| faults::Kind::of(*kind, 0, 0).is_none());
         let lists = [
             ("these budgets of the world", faults.map(|kind| kind.key().to_string()).collect::<Vec<_>>()),
             (

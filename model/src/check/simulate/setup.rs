@@ -10,7 +10,7 @@ use super::settings::{MAX_NODES, MAX_TABLE_BYTES, SimulationError, within};
 use crate::check::environment::scripts::Scripts;
 use crate::check::properties::KeyView;
 use crate::check::questions::{Asks, Question};
-use crate::check::scenario::{Expect, Scenario};
+use crate::check::scenario::{Expect, ProcessCommand, Scenario};
 use crate::check::world::World;
 use crate::config::{Config, NoKeys};
 use crate::effect::Effects;
@@ -278,6 +278,9 @@ impl Setup {
         for question in &never {
             let expect = if question.expected == Some(true) { Expect::Violated } else { Expect::Holds };
             properties.insert(question.name.clone(), expect);
+        }
+        if scenario.nodes_told_to(ProcessCommand::Stop) != 0 {
+            return Err(SimulationError("a simulated operator knows neither STOP nor START".into()));
         }
         if world.scripts.iter().any(|scripts| !scripts.guarded.is_empty() || !scripts.drops.is_empty()) {
             return Err(SimulationError(

@@ -14,8 +14,8 @@ use super::verdict::tried::Tried;
 use super::{World, node_id};
 use crate::check::environment::scripts::Scripts;
 use crate::check::scenario::{
-    FailoverPart, FaultKind, Initially, MAX_BUDGETS, NodeSpec, Scenario, ScenarioError, ScriptStep,
-    address_of,
+    FailoverPart, FaultKind, Initially, MAX_BUDGETS, NodeSpec, ProcessCommand, Scenario, ScenarioError,
+    ScriptStep, address_of,
 };
 use crate::config::{Config, NoKeys};
 use crate::effect::Effects;
@@ -58,17 +58,22 @@ pub(super) fn build(mut scenario: Scenario, identity: u64) -> Result<World, Scen
         |set: &mut dyn Iterator<Item = bool>| (0..).zip(set).fold(0, |b, (n, is)| b | u16::from(is) << n);
     let jobs = !contents.job_commands.is_empty();
     let aborts = jobs && contents.configs.iter().any(|config| config.rules.import_assertions_abort);
+    let stops = scenario.nodes_told_to(ProcessCommand::Stop);
     let shape = Shape {
         nodes: scenario.nodes.len(),
         keys: scenario.keys.len(),
         clients: clients.len(),
         equal_clients: bits(&mut (0..clients.len()).map(|n| n > 0 && clients[n - 1] == clients[n])) as u8,
         operators: scenario.operators.len(),
-        disks: aborts || has(FaultKind::Crash) || has(FaultKind::Absence) || has(FaultKind::Power),
+        disks: aborts
+            || stops != 0
+            || has(FaultKind::Crash)
+            || has(FaultKind::Absence)
+            || has(FaultKind::Power),
         full_disks: has(FaultKind::FullDisk),
         marks: accounts.iter().any(|(a, _)| a.kind.row().marks),
         wakings: scenario.has_any_long_pauses(),
-        faults: aborts || !accounts.is_empty() || scenario.nodes.iter().any(|n| n.down),
+        faults: aborts || stops != 0 || !accounts.is_empty() || scenario.nodes.iter().any(|n| n.down),
         budgets: accounts.len(),
         lost_replies: bits(&mut accounts.iter().map(|(a, _)| a.kind == FaultKind::LostReply)),
         link_cuts: has(FaultKind::LinkCut),
@@ -76,6 +81,7 @@ pub(super) fn build(mut scenario: Scenario, identity: u64) -> Result<World, Scen
         streams: scenario.streams.is_some(),
         jobs,
         aborts,
+        stops,
         schedules: scenario.options.schedules > 0,
         pings: has(FaultKind::LostPing),
         ballots: scenario.expect.keys().any(|property| property == "S2" || property == "S3"),

@@ -36,7 +36,7 @@ use stateright::{Model, Property};
 use super::explore::{Explorable, Interner, Pair, Parts, StepKind, Successor, Taken, Visit};
 use super::questions::Question;
 use super::scenario::{
-    Account, Client, FaultKind, Incident, MAX_BUDGETS, MAX_NODES, Scenario, ScenarioError,
+    Account, Client, FaultKind, Incident, MAX_BUDGETS, MAX_NODES, ProcessCommand, Scenario, ScenarioError,
 };
 use crate::input::Timer;
 
@@ -173,6 +173,12 @@ pub(crate) enum Move {
     },
     Command {
         operator: u8,
+    },
+    /// An operator stops a node, or lets it start again.
+    Process {
+        operator: u8,
+        node: u8,
+        command: ProcessCommand,
     },
     /// A replica executes the next command of an operator before its master does.
     Repeats {
@@ -699,8 +705,9 @@ impl Explorable for World {
             && s.cut_out == 0
             && s.messages.fails == [0; MAX_NODES]
             && s.cut_links == 0
-            && (0..self.shape.nodes)
-                .all(|n| matches!(s.nodes[n].life, Life::Up | Life::Dead) || self.stays_out(s, n))
+            && (0..self.shape.nodes).all(|n| {
+                matches!(s.nodes[n].life, Life::Up | Life::Dead | Life::Stopped) || self.stays_out(s, n)
+            })
             && s.transfers.iter().all(|t| t.stage == state::Stage::Orphaned)
             && s.operators[..self.shape.operators]
                 .iter()

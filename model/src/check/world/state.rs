@@ -116,9 +116,16 @@ pub(crate) enum Life {
     Dead,
     /// The node will be started again, when the cluster has come to rest without it.
     Absent,
+    /// A script has stopped the node, and only a script starts it again.
+    Stopped,
 }
 
 impl Life {
+    /// Whether the node is down, and does not start by itself.
+    pub(crate) fn stays_down(self) -> bool {
+        matches!(self, Self::Dead | Self::Stopped)
+    }
+
     /// Whether the process of the node has ended.
     pub(crate) fn has_ended(self) -> bool {
         !matches!(self, Self::Up | Self::Paused)
@@ -259,6 +266,8 @@ pub(crate) struct Shape {
     pub(crate) jobs: bool,
     /// Whether a job may crash its node, which needs no budget.
     pub(crate) aborts: bool,
+    /// The nodes that a script may stop, as bits. That needs no budget either.
+    pub(crate) stops: u8,
     /// Whether runs follow schedules.
     pub(crate) schedules: bool,
 }
@@ -312,6 +321,7 @@ impl WorldState {
             streams: true,
             jobs: true,
             aborts: true,
+            stops: u8::MAX,
             schedules: true,
         };
         let mut bytes = Vec::with_capacity(128);
@@ -418,7 +428,7 @@ impl Rest {
         if shape.faults {
             let lives = r.number();
             for (i, cell) in state.nodes[..shape.nodes].iter_mut().enumerate() {
-                cell.life = [Life::Up, Life::Paused, Life::Down, Life::Dead, Life::Absent]
+                cell.life = [Life::Up, Life::Paused, Life::Down, Life::Dead, Life::Absent, Life::Stopped]
                     [(lives >> (3 * (shape.nodes - 1 - i)) & 7) as usize];
                 cell.suspectable_after_pause = r.byte();
             }

@@ -21,7 +21,7 @@ impl World {
     pub(crate) fn may_be_noticed(&self, s: &Rest, node: usize) -> bool {
         match s.nodes[node].life {
             Life::Dead | Life::Absent => true,
-            Life::Down => !self.scenario.options.pauses_below_timeout,
+            Life::Down | Life::Stopped => !self.scenario.options.pauses_below_timeout,
             Life::Up | Life::Paused => false,
         }
     }

@@ -57,7 +57,7 @@ impl World {
                     steps.add(Move::Fault(FaultKind::Pause.at(node).then(OVER)), StepKind::Fair, &mut next);
                 }
                 Life::Down | Life::Absent => self.restart(s, node, steps),
-                Life::Dead => {}
+                Life::Dead | Life::Stopped => {}
             }
             self.room_again(s, node, steps);
             self.cuts(s, node, steps);
@@ -140,6 +140,7 @@ impl World {
         cell.life = match kind {
             FaultKind::Death => Life::Dead,
             FaultKind::Absence => Life::Absent,
+            _ if matches!(doing.0, Move::Process { .. }) => Life::Stopped,
             _ => Life::Down,
         };
         cell.suspectable_after_pause = 0;

@@ -59,8 +59,10 @@ impl World {
     fn may_start_again(&self, s: &Rest, node: usize) -> bool {
         let kinds = [FaultKind::Crash, FaultKind::Power, FaultKind::Absence];
         match s.nodes[node].life {
-            Life::Down | Life::Absent => true,
-            Life::Up | Life::Paused => self.shape.aborts || self.may_strike(s, node, &kinds),
+            Life::Down | Life::Absent | Life::Stopped => true,
+            Life::Up | Life::Paused => {
+                self.shape.aborts || self.shape.stops >> node & 1 == 1 || self.may_strike(s, node, &kinds)
+            }
             Life::Dead => false,
         }
     }

@@ -58,7 +58,7 @@ impl Host<Labels> for World {
             Life::Up if s.runs(node) => Process::Runs,
             Life::Up | Life::Paused => Process::Silent,
             Life::Down => Process::Starts,
-            Life::Absent | Life::Dead => Process::Ended,
+            Life::Absent | Life::Dead | Life::Stopped => Process::Ended,
         }
     }
 

@@ -16,6 +16,7 @@ pub(super) mod links;
 mod old_copies;
 pub(super) mod operators;
 pub(super) mod pings;
+mod processes;
 mod repeated_setslot;
 pub(super) mod replication;
 pub(super) mod retries;

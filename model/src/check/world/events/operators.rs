@@ -55,6 +55,9 @@ impl World {
 
     fn works(&self, s: &Rest, who: usize, line: usize, steps: &mut Events<'_>) {
         let (operator, scripts, number) = (who as u8, &self.scripts[who], self.command_number(who, line));
+        if let Some(command) = scripts.lines[line].as_ref().and_then(ScriptStep::process_command) {
+            return self.process_moves(s, who, command, steps);
+        }
         let held = |at| s.transfers.iter().filter(|t| t.unconfirmed && usize::from(t.to) == at).count();
         match self.turn(s, &scripts.lines[line], held) {
             Turn::Waits if matches!(scripts.lines[line], Some(ScriptStep::Wait(_))) => {
@@ -187,6 +190,7 @@ impl World {
             _ if self.awaits_journal(s, who) => {
                 s.operators[who].journal.is_some_and(|it| !self.journal_moves(s, who, it).is_empty())
             }
+            (OperatorPhase::Works, Some(step)) if step.process_command().is_some() => true,
             (OperatorPhase::Works, Some(ScriptStep::Wait(condition))) => self.is_so(s, condition),
             (OperatorPhase::Works, Some(ScriptStep::Command { at, .. })) => tries(*at),
             (OperatorPhase::Works, Some(ScriptStep::Move { from, to, .. })) => tries(*from) && tries(*to),
@@ -222,6 +226,15 @@ impl World {
                             && self.listed_replicas(s, to).any(|(replica, _)| self.can_be_slow(replica));
                         next.transfers[n] = TransferCell { stage, unconfirmed, has_replaced, ..t };
                         steps.add(Move::Restore { transfer: what }, StepKind::Fair, &mut next);
+                        for mut next in self.spend_on_node(s, FaultKind::RefusedMigrate, to).filter(|_| taken)
+                        {
+                            next.transfers[n].stage = Stage::Refused;
+                            steps.add(
+                                Move::Fault(FaultKind::RefusedMigrate.on(to, from)),
+                                StepKind::Fault,
+                                &mut next,
+                            );
+                        }
                     }
                 }
             }

@@ -3,7 +3,7 @@
 use crate::check::explore::StepKind;
 use crate::check::scenario::{FaultKind, MESSAGE_MILLIS};
 use crate::check::world::shell::{In, Outcome, Sent, node_id, position_of};
-use crate::check::world::state::{Life, Rest};
+use crate::check::world::state::Rest;
 use crate::check::world::store::edit::{Next, Only};
 use crate::check::world::store::successors::Events;
 use crate::check::world::{Move, World};
@@ -288,7 +288,7 @@ impl World {
                     .state
                     .peer(&id)
                     .and_then(|p| p.address.ip.strip_prefix("10.0.0.")?.parse::<usize>().ok());
-                let there = to.filter(|&to| to <= self.shape.nodes && s.nodes[to - 1].life != Life::Dead);
+                let there = to.filter(|&to| to <= self.shape.nodes && !s.nodes[to - 1].life.stays_down());
                 match there {
                     None => vec![(StepKind::Fair, s.next())],
                     Some(to) => {

@@ -15,7 +15,7 @@ impl World {
     /// FAIL only if it has marked it PFAIL before, and reads the reports only then.
     pub(crate) fn may_suspect(&self, s: &Rest, node: usize) -> u8 {
         let cuts = s.cut_in | s.cut_out;
-        let (mut away, mut dazed) = (cuts, cuts);
+        let (mut away, mut dazed) = (cuts | self.shape.stops, cuts);
         for (peer, cell) in s.nodes[..self.shape.nodes].iter().enumerate() {
             let bit = 1 << peer;
             away |= if cell.life == Life::Up { 0 } else { bit };
@@ -70,7 +70,9 @@ impl World {
             if may_strike(FaultKind::Power) {
                 continue;
             }
-            let may_crash = may_strike(FaultKind::Crash) || may_strike(FaultKind::Absence);
+            let may_crash = may_strike(FaultKind::Crash)
+                || may_strike(FaultKind::Absence)
+                || self.shape.stops >> node & 1 == 1;
             let cell = &mut s.nodes[node];
             if cell.life == Life::Dead || !cell.life.has_ended() && !may_crash {
                 cell.saved = self.contents.saved_of(self.contents.facts(cell.state));

@@ -171,7 +171,7 @@ impl World {
     pub(crate) fn lane_in_walk(&self, s: &Rest, what: Move) -> Lane {
         self.lane_of(s, what, StepKind::Fair).unwrap_or(match what {
             Move::Restart { node } | Move::Fault(Incident { node, .. }) => Lane::new(Class::End, node, node),
-            Move::Command { operator } | Move::Migrate { operator, .. } => {
+            Move::Command { operator } | Move::Process { operator, .. } | Move::Migrate { operator, .. } => {
                 Lane::new(Class::Script, operator, operator)
             }
             _ => Lane::new(Class::Script, 0, 0),

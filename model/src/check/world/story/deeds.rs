@@ -3,7 +3,7 @@
 
 use crate::check::environment::methods::*;
 use crate::check::properties::Copy;
-use crate::check::scenario::{FaultKind, Incident, ScriptStep};
+use crate::check::scenario::{FaultKind, Incident, ProcessCommand, ScriptStep};
 use crate::check::world::events::faults::OVER;
 use crate::check::world::events::held_replies::TimeLimit;
 use crate::check::world::events::links::{is_reply, source, target};
@@ -180,7 +180,11 @@ impl World {
                 Deed::Copies { node: n(node) }
             }
             Move::Fail { node, subject, .. } => Deed::ToldFail { node: n(node), subject: n(subject) },
+            Move::Process { node, command: ProcessCommand::Stop, .. } if !self.is_down(s, n(node)) => {
+                Deed::Crashes { node: n(node), power: false, for_good: false }
+            }
             Move::SendHeader { .. }
+            | Move::Process { .. }
             | Move::Data { .. }
             | Move::Job(_)
             | Move::BeforeSleep { .. }
@@ -251,7 +255,7 @@ impl World {
     /// Returns the `nodes.conf` with which a node will be started, if it is down and not for good.
     pub fn next_start(&self, s: &WorldState, node: usize) -> Option<Saved> {
         let cell = s.nodes[node];
-        matches!(cell.life, Life::Down | Life::Absent)
+        matches!(cell.life, Life::Down | Life::Absent | Life::Stopped)
             .then(|| Saved::clone(self.contents.saved.get(cell.saved)))
     }
 

@@ -206,6 +206,7 @@ impl World {
             Life::Up => {}
             Life::Paused => list.condition("", "paused"),
             Life::Down | Life::Absent => list.condition("", "down"),
+            Life::Stopped => list.condition("", "stopped"),
             Life::Dead => list.condition("", "failed permanently"),
         }
         match cell.disk {

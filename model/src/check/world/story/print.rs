@@ -3,7 +3,7 @@
 use std::fmt::{Display, Write};
 
 use crate::check::environment::methods::*;
-use crate::check::scenario::ScriptStep;
+use crate::check::scenario::{ProcessCommand, ScriptStep};
 use crate::check::world::shell::Pick;
 use crate::check::world::state::departed::CopyStep;
 use crate::check::world::state::{Disk, Label, Life, Op, OperatorPhase, WorldState};
@@ -94,6 +94,10 @@ impl World {
             Move::ReplicaJoins { master } => format!("a replica begins to read the stream of {}", n(master)),
             Move::HasAllData { node } => format!("{} has all data of its master", n(node)),
             Move::Command { operator } => self.tell_command(s, operator),
+            Move::Process { operator, node, command } => match command {
+                ProcessCommand::Stop => format!("{} stops {}", self.operator(operator), n(node)),
+                ProcessCommand::Start => format!("{} lets {} start", self.operator(operator), n(node)),
+            },
             Move::Repeats { node, operator } => {
                 let text = self.replicated_setslot(s, operator.into()).map_or("?", |(_, text)| text);
                 let refused =
@@ -336,6 +340,7 @@ impl World {
                 Life::Up => "",
                 Life::Paused => " PAUSED",
                 Life::Down | Life::Absent => " DOWN",
+                Life::Stopped => " STOPPED",
                 Life::Dead => " DEAD",
             };
             let blocked = if s.blocked(i) { " BLOCKED" } else { "" };

@@ -49,7 +49,7 @@ pub struct Findings {
     pub(crate) unlisted_lack_election: Vec<&'static str>,
     /// Whether a replica has won an election in some run.
     pub(crate) has_winner: bool,
-    /// What the bounds of the scenario leave out, as far as a result depends on it.
+    /// What the bounds and the choices of the scenario leave out, as far as a result depends on it.
     pub beyond_bounds: Vec<String>,
     /// The conditions that options add to each result without a violation.
     pub assumes: Vec<String>,
@@ -85,6 +85,7 @@ impl World {
             self.telling_counterexample(report, name)
                 .is_some_and(|run| self.is_due_to_spent_elections(name, run))
         };
+        let choices = if is_whole { scenario.other_choices() } else { Vec::new() };
         let mut findings = Findings {
             verdict: if is_whole { Verdict::Verified } else { Verdict::CutOff },
             states: report.states,
@@ -101,7 +102,7 @@ impl World {
             unlisted: self.unlisted_names().map(standing).collect(),
             unlisted_lack_election: self.unlisted_names().filter(lacks_election).collect(),
             has_winner,
-            beyond_bounds: left_out.into_iter().filter(|_| has_claim).chain(advice).collect(),
+            beyond_bounds: left_out.into_iter().chain(choices).filter(|_| has_claim).chain(advice).collect(),
             assumes: scenario.assumes(),
             about_rules: scenario.about_rules(),
             excused_writes,

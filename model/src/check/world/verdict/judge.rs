@@ -249,7 +249,7 @@ impl World {
             written: s.keys[k].written,
             copies: s.keys[k].memory[..self.shape.nodes].iter().map(|l| copy(*l)).collect(),
         });
-        let dead = (0..self.shape.nodes).filter(|&i| s.nodes[i].life == Life::Dead);
+        let dead = (0..self.shape.nodes).filter(|&i| s.nodes[i].life.stays_down());
         let dead = dead.map(|i| facts[i].state.me()).collect();
         let forgotten = self.forgotten.clone();
         f(&Cluster { nodes, keys: keys.collect(), dead, forgotten })

@@ -11,7 +11,7 @@ use super::ballots::Ballot;
 use crate::check::explore::{Explorer, Report};
 use crate::check::meanings::property_as_subject;
 use crate::check::scenario::{MAX_BUDGETS, MAX_CLIENTS, MAX_NODES, MAX_OPERATORS, ScriptStep};
-use crate::check::world::state::{Life, Rest};
+use crate::check::world::state::Rest;
 use crate::check::world::{World, WorldState};
 use crate::protocol::manual_failover::ManualFailover;
 
@@ -182,7 +182,7 @@ impl World {
     pub(crate) fn test_liveness(&self, s: &Rest) {
         let open = PREMISES.iter().zip(&self.tried.tested).filter(|(_, tested)| !is(tested));
         for ((property, _), tested) in open {
-            let may_test = *property != "L4" || s.nodes.iter().any(|cell| cell.life == Life::Dead);
+            let may_test = *property != "L4" || s.nodes.iter().any(|cell| cell.life.stays_down());
             if may_test && self.violates(s, property) {
                 set(tested);
             }

@@ -130,6 +130,7 @@ fn loses_messages(what: Move) -> bool {
     matches!(
         what,
         Move::Fault(_)
+            | Move::Process { .. }
             | Move::Lose { .. }
             | Move::LoseFail { .. }
             | Move::BreaksOff { .. }

@@ -4,7 +4,7 @@ use super::in_flight::{InFlight, Queue};
 use super::{Channel, Interaction, Participant, Transmission};
 use crate::check::environment::methods::*;
 use crate::check::explore::{PathStep, StepKind};
-use crate::check::scenario::ScriptStep;
+use crate::check::scenario::{FaultKind, Incident, ScriptStep};
 use crate::check::world::events::held_replies::TimeLimit;
 use crate::check::world::events::jobs::JobStep;
 use crate::check::world::events::links::source;
@@ -12,6 +12,7 @@ use crate::check::world::events::replication::FeedStep;
 use crate::check::world::events::streams::DataStep;
 use crate::check::world::shell::In;
 use crate::check::world::state::Op;
+use crate::check::world::state::Stage;
 use crate::check::world::store::messages::What;
 use crate::check::world::story::print::verb;
 use crate::check::world::{Move, World, WorldState};
@@ -42,6 +43,7 @@ impl World {
                 self.restore_error(s, s.transfers[usize::from(transfer)]).map(|why| format!("refused: {why}"))
             }
             Move::WrongName { .. }
+            | Move::Fault(_)
             | Move::WrongResync { .. }
             | Move::Job(JobStep::Delivers { stalls: true, .. }) => Some(self.tell(s, what)),
             _ => interaction.messages.is_empty().then(|| self.tell(s, what)),
@@ -89,6 +91,10 @@ impl World {
             Move::WrongName { node, there, .. } => at_once(there, node, Channel::Bus, "PONG"),
             Move::Restore { transfer } | Move::Answer { transfer } => {
                 in_flight.deliver(Queue::of_transfer(s.transfers[usize::from(transfer)]), false)
+            }
+            Move::Fault(Incident { kind: FaultKind::RefusedMigrate, peer, .. }) => {
+                let transfer = s.transfers.iter().find(|it| it.from == peer && it.stage == Stage::Sent)?;
+                in_flight.deliver(Queue::of_transfer(*transfer), false)
             }
             Move::Resync { node } => {
                 at_once(facts(node).replica_of?, node, Channel::Data, "copy of all data")
@@ -219,6 +225,7 @@ impl World {
             }
             Move::Fault(incident) => incident.node.into(),
             Move::WriteBack { node }
+            | Move::Process { node, .. }
             | Move::LoseFail { node, .. }
             | Move::Data { node, .. }
             | Move::Job(JobStep::Feed { replica: node, .. }) => node.into(),
