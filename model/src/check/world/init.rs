@@ -118,6 +118,7 @@ pub(super) fn build(mut scenario: Scenario, identity: u64) -> Result<World, Scen
         excuses,
         questions,
         initial: initial_worlds,
+        max_searched: super::story::MAX_SEARCHED,
         identity,
     };
     world.initial = initial(&world)?;

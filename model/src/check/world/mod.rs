@@ -94,6 +94,8 @@ pub struct World {
     /// The rule and the properties of another crate.
     own: extension::Own,
     for_stateright: verdict::for_stateright::ForStateright,
+    /// The greatest number of states that a story searches for an end without violation.
+    max_searched: usize,
     /// The number of this world. [`LAST`] uses it to tell worlds apart.
     identity: u64,
 }

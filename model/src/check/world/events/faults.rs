@@ -135,6 +135,9 @@ impl World {
         doing: Doing,
         steps: &mut Events<'_>,
     ) {
+        if steps.is_unwanted(doing) {
+            return;
+        }
         let for_good = kind == FaultKind::Death;
         let cell = &mut base.nodes[node];
         cell.life = match kind {

@@ -195,7 +195,9 @@ impl World {
         next.remove(Removal::First(l));
         next.nodes[to].suspectable_after_pause &= !(1 << from);
         let receiver = s.actor(to);
+        let pong = Move::Parked { link: l, stays: false, pick: Pick::NONE, expired: true };
         match item.what {
+            What::Pong(_) if steps.is_unwanted((pong, StepKind::Fair)) => {}
             What::Parked(header) => {
                 let stay = self.scenario.options.redeliver_stale && self.scenario.options.queues.is_none();
                 for (pick, expired, beat) in self.contents.all_beats(receiver, header, is_reply(l), from) {

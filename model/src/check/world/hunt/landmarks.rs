@@ -6,21 +6,22 @@
 use std::collections::HashMap;
 
 use super::order::digest;
+use crate::check::environment::methods::*;
 use crate::check::explore::{Path, PathStep};
 use crate::check::random::Random;
 use crate::check::world::{World, WorldState};
 use crate::types::slot::Slot;
 
 /// One in this number of walks begins at the start of the world.
-const FROM_START: u64 = 4;
+const FROM_START: u64 = 6;
 /// Another walk begins at the least visited of this number of random landmarks.
-const CANDIDATES: usize = 8;
+const CANDIDATES: usize = 3;
 
-/// The way to a state: the position of an initial state, and of each step among those of its state.
+/// The way to a state: the position of an initial state, and a digest of each step.
 #[derive(Clone)]
 pub(super) struct Trail {
     start: usize,
-    steps: Vec<u16>,
+    steps: Vec<u64>,
 }
 
 impl Trail {
@@ -28,15 +29,27 @@ impl Trail {
         self.steps.len()
     }
 
-    pub(super) fn to_path(&self, world: &World) -> Path<World> {
+    /// Finds the steps again among all steps of their states.
+    pub(super) fn to_path(&self, world: &World) -> Option<Path<World>> {
         let mut path = Path { start: world.initial[self.start].clone(), steps: Vec::new() };
-        for &index in &self.steps {
-            let (action, taken) = world.expand(path.end())[usize::from(index)].clone();
-            let state = taken.to.expect("a walk has taken this step");
-            path.steps.push(PathStep { action, kind: taken.kind, state });
+        for &wanted in &self.steps {
+            let all = world.expand(path.end());
+            let mut steps = all.iter().filter_map(|(action, it)| {
+                Some(PathStep { action: *action, kind: it.kind, state: it.to.clone()? })
+            });
+            path.steps.push(steps.find(|step| digest_of(step) == wanted)?);
         }
-        path
+        Some(path)
     }
+
+    /// Returns the trail of another path from the same initial state.
+    pub(super) fn with_steps_of(&self, path: &Path<World>) -> Self {
+        Self { start: self.start, steps: path.steps.iter().map(digest_of).collect() }
+    }
+}
+
+fn digest_of(step: &PathStep<World>) -> u64 {
+    digest((step.action.what, step.action.wrong, step.kind, &step.state))
 }
 
 /// The nearest known state with some feature.
@@ -46,27 +59,42 @@ struct Landmark {
     visits: usize,
 }
 
+/// What a feature describes. Each aspect gets the same share of the walks, however many features it has.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+enum Aspect {
+    /// Which nodes claim and serve, and how far scripts and faults have come.
+    Service,
+    /// Where the copies of the keys are.
+    Copies,
+    /// Both together, with the roles and pauses of the nodes.
+    Whole,
+    /// What one node believes about the slot of a key.
+    View,
+}
+
 #[derive(Default)]
 pub(super) struct Landmarks {
-    all: Vec<Landmark>,
-    by_feature: HashMap<u64, usize>,
+    by_aspect: [Vec<Landmark>; 4],
+    positions: HashMap<(Aspect, u64), usize>,
 }
 
 impl Landmarks {
     pub(super) fn len(&self) -> usize {
-        self.all.len()
+        self.positions.len()
     }
 
     /// Returns the state at which the next walk begins, with the way to it.
     pub(super) fn choose_start(&mut self, world: &World, random: &mut Random) -> (Trail, WorldState) {
-        let count = if self.all.is_empty() || random.below(FROM_START) == 0 { 0 } else { CANDIDATES };
-        let candidates = (0..count).map(|_| random.index(self.all.len()));
+        let aspect = random.index(self.by_aspect.len());
+        let all = &mut self.by_aspect[aspect];
+        let count = if all.is_empty() || random.below(FROM_START) == 0 { 0 } else { CANDIDATES };
+        let candidates = (0..count).map(|_| random.index(all.len()));
         // More can still happen in a near state, so distance counts against a landmark too.
-        let Some(chosen) = candidates.min_by_key(|&n| self.all[n].visits * self.all[n].trail.len()) else {
+        let Some(chosen) = candidates.min_by_key(|&n| all[n].visits * all[n].trail.len()) else {
             let start = random.index(world.initial.len());
             return (Trail { start, steps: Vec::new() }, world.initial[start].clone());
         };
-        let landmark = &mut self.all[chosen];
+        let landmark = &mut all[chosen];
         landmark.visits += 1;
         (landmark.trail.clone(), landmark.state.clone())
     }
@@ -76,13 +104,14 @@ impl Landmarks {
         let mut trail = trail.clone();
         let mut before = features(world, &walk.start);
         for step in &walk.steps {
-            trail.steps.push(step.action.index);
+            trail.steps.push(digest_of(step));
             let now = features(world, &step.state);
-            for &feature in now.iter().filter(|it| !before.contains(it)) {
+            for (&feature, _) in now.iter().zip(&before).filter(|(now, before)| now != before) {
                 let here = |visits| Landmark { trail: trail.clone(), state: step.state.clone(), visits };
-                let number = *self.by_feature.entry(feature).or_insert(self.all.len());
-                match self.all.get_mut(number) {
-                    None => self.all.push(here(1)),
+                let all = &mut self.by_aspect[feature.0 as usize];
+                let position = *self.positions.entry(feature).or_insert(all.len());
+                match all.get_mut(position) {
+                    None => all.push(here(1)),
                     Some(known) if trail.len() <= known.trail.len() => *known = here(known.visits + 1),
                     Some(known) => known.visits += 1,
                 }
@@ -92,25 +121,28 @@ impl Landmarks {
     }
 }
 
-/// Returns the features of a state: who has the slots and the keys, and what each node believes about the
-/// slots of the keys.
-fn features(world: &World, s: &WorldState) -> Vec<u64> {
-    let cells = &s.nodes[..world.shape.nodes];
-    let claims = cells.iter().fold(0, |sum, cell| digest((sum, world.contents.facts(cell.state).own)));
-    let roles = cells.iter().fold(0, |sum, cell| {
-        let facts = world.contents.facts(cell.state);
-        digest((sum, cell.life as u8, facts.replica_of, facts.writes_paused, facts.writes_stopped))
+fn features(world: &World, s: &WorldState) -> Vec<(Aspect, u64)> {
+    let facts = |node: usize| world.contents.facts(s.nodes[node].state);
+    let of_nodes =
+        |part: &dyn Fn(usize) -> u64| (0..world.shape.nodes).fold(0, |sum, n| digest((sum, part(n))));
+    let claims = of_nodes(&|n| facts(n).own);
+    let serving = of_nodes(&|n| {
+        (0..world.shape.keys).filter(|&key| s.runs(n) && world.serves(s, n, key)).count() as u64
     });
-    let keys = s.keys.map(|key| (key.written, key.memory));
-    let scripts = s.operators.map(|it| (it.at, it.phase as u8));
+    let roles = of_nodes(&|n| {
+        digest((s.nodes[n].life as u8, facts(n).replica_of, facts(n).writes_paused, facts(n).writes_stopped))
+    });
+    let service = digest((claims, serving, s.operators.map(|it| (it.at, it.phase as u8)), s.budgets));
+    let copies = digest((claims, s.keys.map(|key| (key.written, key.memory))));
     let redirects = s.redirects.map(|it| it.map(|it| it.to));
-    let mut all = vec![digest((claims, roles, keys, scripts, redirects, s.budgets, s.transfers.len()))];
-    for (node, cell) in cells.iter().enumerate() {
-        let state = &world.contents.facts(cell.state).state;
+    let whole = digest((service, copies, roles, redirects, s.transfers.len()));
+    let mut all = vec![(Aspect::Service, service), (Aspect::Copies, copies), (Aspect::Whole, whole)];
+    for node in 0..world.shape.nodes {
+        let state = &facts(node).state;
         for slot in world.scenario.keys.iter().map(|key| Slot::new(key.slot)) {
             let owner = state.owner(slot).map(|it| (it.id, it.config_epoch));
             let marks = (state.importing().contains_key(&slot), state.not_claiming().contains(slot));
-            all.push(digest((claims, node, slot, owner, marks)));
+            all.push((Aspect::View, digest((claims, node, slot, owner, marks))));
         }
     }
     all

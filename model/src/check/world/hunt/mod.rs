@@ -17,8 +17,10 @@ use walk::Walker;
 /// The number of steps after which a walk is given up.
 const MAX_STEPS: usize = 400;
 /// The numbers of node states and of landmarks that bound the memory of [`Walks`].
-const MAX_NODE_STATES: usize = 10_000;
+const MAX_NODE_STATES: usize = 25_000;
 const MAX_LANDMARKS: usize = 20_000;
+/// The number of states in which a story looks for its deciding step. Those of a large world are dear.
+const MAX_SEARCHED: usize = 1_000;
 
 /// A series of walks. Later ones begin where earlier ones have met something new.
 pub(in crate::check) struct Walks {
@@ -29,7 +31,8 @@ pub(in crate::check) struct Walks {
 }
 
 impl Walks {
-    pub(in crate::check) fn new(world: World) -> Self {
+    pub(in crate::check) fn new(mut world: World) -> Self {
+        world.max_searched = MAX_SEARCHED;
         Self {
             properties: world.all_properties(),
             landmarks: Landmarks::default(),
@@ -65,9 +68,11 @@ impl Walks {
         self.landmarks.add_along(&walker.world, &trail, &run.path);
         let Some(violated) = violated else { return Vec::new() };
 
-        let mut path = trail.to_path(&walker.world);
+        let Some(mut path) = trail.to_path(&walker.world) else { return Vec::new() };
         path.steps.append(&mut run.path.steps);
         let run = walker.shorten(Counterexample { path, lasso: run.lasso }, violated, may_go_on);
+        let Some(path) = trail.with_steps_of(&run.path).to_path(&walker.world) else { return Vec::new() };
+        let run = Counterexample { path, ..run };
         let is_decided = |other: &&Property<World>| {
             other.name() == violated.name()
                 || [*other, violated].iter().all(|it| walker.is_violated_at_rest(it, run.path.end()))

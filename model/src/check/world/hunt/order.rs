@@ -9,7 +9,7 @@ use std::hash::{BuildHasher, BuildHasherDefault, Hash};
 use crate::check::explore::{Mix, StepKind};
 use crate::check::random::Random;
 use crate::check::world::sample::schedule::{Lane, Rank};
-use crate::check::world::{Move, World, WorldState};
+use crate::check::world::{Doing, Move, World, WorldState};
 use crate::types::id::mix64;
 
 /// Returns a hash that is equal in all runs of the program.
@@ -54,6 +54,7 @@ pub(super) enum Priority {
     Fair {
         demotion: usize,
         is_behind_scripts: bool,
+        is_slow_heartbeat: bool,
         rank: Rank,
     },
     /// The step is taken only when nothing has to happen.
@@ -70,6 +71,8 @@ pub(super) struct Order {
     schedule_lasts: u64,
     /// Whether scripts and their migrations are faster than the bus.
     scripts_lead: bool,
+    /// Whether routine heartbeats are slower than all else.
+    heartbeats_lag: bool,
     /// The mean distance of the steps that may leave stale messages behind. With 0 there is none.
     stale_distance: u64,
     leaves_stale: bool,
@@ -91,6 +94,7 @@ impl Order {
             budgets,
             schedule_lasts: draw(&[0, 1, 8, 30]),
             scripts_lead: draw(&[0, 1]) == 1,
+            heartbeats_lag: draw(&[0, 1, 2]) == 1,
             stale_distance: draw(&[0, 1, 3, 10]),
             schedule: random.below(1 << 32) as u32,
             random,
@@ -111,15 +115,14 @@ impl Order {
         self.lot = self.random.below(u64::MAX);
     }
 
-    /// Returns the key by which steps are ordered, or `None` if the walk does not take this one.
-    pub(super) fn key_of(
+    /// Returns the priority of a step, or `None` if the walk does not take it.
+    pub(super) fn priority_of(
         &self,
         world: &World,
-        (from, to): (&WorldState, &WorldState),
-        what: Move,
-        kind: StepKind,
-    ) -> Option<(Priority, u64, u64)> {
-        let priority = match Optional::of(what, kind).map(|it| self.budgets[it as usize]) {
+        from: &WorldState,
+        (what, kind): Doing,
+    ) -> Option<Priority> {
+        Some(match Optional::of(what, kind).map(|it| self.budgets[it as usize]) {
             Some(Budget { left: 0, .. }) => return None,
             Some(Budget { is_due: true, .. }) => Priority::Due,
             Some(_) => Priority::NotDue,
@@ -128,14 +131,18 @@ impl Order {
                 Priority::Fair {
                     demotion: self.demotions.get(&lane).copied().unwrap_or(0),
                     is_behind_scripts: self.scripts_lead && !lane.is_of_script(),
+                    is_slow_heartbeat: self.heartbeats_lag && matches!(what, Move::Heartbeat { .. }),
                     rank: lane.place_in(self.schedule),
                 }
             }
-        };
-        // Steps with an equal `what` differ in the messages that they leave behind.
+        })
+    }
+
+    /// Orders steps of equal priority. Those with an equal `what` differ in the messages that they leave.
+    pub(super) fn lot_of(&self, what: Move, to: &WorldState) -> (u64, u64) {
         let variant =
             if self.leaves_stale { digest((self.lot, &to.messages[..])) } else { to.messages.len() as u64 };
-        Some((priority, digest((self.lot, what)), variant))
+        (digest((self.lot, what)), variant)
     }
 
     /// Lets the budgets pay for a step that was taken.

@@ -7,7 +7,7 @@ use crate::check::explore::{Counterexample, Path, PathStep, Property, StepKind};
 use crate::check::world::{Move, World, WorldState};
 
 /// The number of states after which no further attempt begins.
-const MAX_VISITED: usize = 30_000;
+const MAX_VISITED: usize = 20_000;
 
 impl Walker {
     /// Returns a run that violates the property too, with as few faults and steps as were found.
@@ -75,6 +75,10 @@ impl Walker {
             (Move::Timer { node, timer }, Move::Timer { node: other, timer: its }) => {
                 timer_at(from, node, timer) == timer_at(before, other, its)
             }
+            (Move::Heartbeat { from, to, .. }, Move::Heartbeat { from: sender, to: receiver, .. }) => {
+                (from, to) == (sender, receiver)
+            }
+            (Move::Parked { link, .. }, Move::Parked { link: other, .. }) => link == other,
             (what, wanted) => what == wanted,
         };
         let busy_links = |s: &WorldState| s.messages.iter().fold(0u128, |links, item| links | 1 << item.link);
@@ -82,7 +86,8 @@ impl Walker {
             let links = busy_links(to) ^ busy_links(&model.state);
             (links.count_ones(), to.messages.len().abs_diff(model.state.messages.len()))
         };
-        self.least_step(from, |what, kind, to| is_same(what).then(|| (kind != model.kind, distance(to)))).step
+        let rank_of = |(what, kind)| is_same(what).then_some(kind != model.kind);
+        self.least_step(from, rank_of, |what, to| (what != model.action.what, distance(to))).step
     }
 }
 

@@ -1,11 +1,12 @@
 //! Takes the steps of one walk, and judges them as a search does.
 
 use std::cell::Cell;
-use std::collections::{HashMap, HashSet};
+use std::collections::{HashMap, HashSet, VecDeque};
 
 use super::order::{Order, digest};
 use crate::check::explore::{Counterexample, Path, PathStep, Property, StepKind, Test};
-use crate::check::world::{Move, Step, World, WorldState};
+use crate::check::world::store::successors::Hop;
+use crate::check::world::{Doing, Move, Step, World, WorldState};
 
 /// A walk is taken to be in a loop after this number of steps that bring the nodes nothing new.
 pub(super) const IDLE_STEPS: usize = 40;
@@ -22,7 +23,7 @@ pub(super) struct Walker {
 /// A step that was chosen among those of a state.
 pub(super) struct Choice {
     pub(super) step: Option<PathStep<World>>,
-    /// Whether the state has no fair step, not even one that a capacity forbids.
+    /// Whether the state is known to have no fair step, not even one that a capacity forbids.
     is_at_rest: bool,
 }
 
@@ -54,7 +55,11 @@ impl Walker {
                 return self.close_loop(run, violated).map(|()| violated);
             }
             order.roll();
-            let choice = self.least_step(from, |what, kind, to| order.key_of(world, (from, to), what, kind));
+            let choice = self.least_step(
+                from,
+                |doing| order.priority_of(world, from, doing),
+                |what, to| order.lot_of(what, to),
+            );
             if let Some(violated) = choice.is_at_rest.then(at_rest).flatten() {
                 return Some(violated);
             }
@@ -72,30 +77,49 @@ impl Walker {
         }
     }
 
-    /// Chooses the step with the least key. A step without a key is not taken.
-    pub(super) fn least_step<K: Ord>(
+    /// Chooses the step with the least rank, and among those by `tie_break`. A step without a rank is not
+    /// taken. All heartbeats on a link must have one rank.
+    ///
+    /// Most other steps are not even computed, so the step has no valid `index`.
+    pub(super) fn least_step<R: Ord + Copy, T: Ord>(
         &self,
         from: &WorldState,
-        key_of: impl Fn(Move, StepKind, &WorldState) -> Option<K>,
+        rank_of: impl Fn(Doing) -> Option<R>,
+        tie_break: impl Fn(Move, &WorldState) -> T,
     ) -> Choice {
-        let mut choice = Choice { step: None, is_at_rest: true };
-        let mut least = None;
-        let mut index = 0;
         self.visited.set(self.visited.get() + 1);
-        self.world.hops_directly(from, &mut |hop| {
-            let kind = hop.taken.kind;
-            choice.is_at_rest &= kind != StepKind::Fair;
-            if let Some(to) = hop.taken.to
-                && let Some(key) = key_of(hop.what, kind, to)
-                && least.as_ref().is_none_or(|least| key < *least)
-            {
-                least = Some(key);
-                let action = Step { index, what: hop.what, wrong: hop.wrong };
-                choice.step = Some(PathStep { action, kind, state: to.clone() });
-            }
-            index += 1;
-        });
-        choice
+        let least_rank = Cell::new(None);
+        let is_at_rest = Cell::new(true);
+        let mut least = None;
+        let mut step = None;
+        // Heartbeats cost most, so they come last, when the fewest of them can still win.
+        for of_heartbeats in [false, true] {
+            let is_wanted = |(what, kind): Doing| {
+                if matches!(what, Move::Heartbeat { .. }) != of_heartbeats {
+                    return false;
+                }
+                let can_win =
+                    rank_of((what, kind)).is_some_and(|it| least_rank.get().is_none_or(|least| it <= least));
+                // A fair step that is not computed may exist.
+                is_at_rest.set(is_at_rest.get() && (can_win || kind != StepKind::Fair));
+                can_win
+            };
+            self.world.wanted_hops(from, &is_wanted, &mut |Hop { what, wrong, taken, .. }| {
+                is_at_rest.set(is_at_rest.get() && taken.kind != StepKind::Fair);
+                let Some((to, rank)) = taken.to.zip(rank_of((what, taken.kind))) else { return };
+                let key = (rank, tie_break(what, to));
+                if least.as_ref().is_none_or(|least| key < *least) {
+                    least = Some(key);
+                    least_rank.set(Some(rank));
+                    step = Some(PathStep {
+                        action: Step { index: 0, what, wrong },
+                        kind: taken.kind,
+                        state: to.clone(),
+                    });
+                }
+            });
+        }
+        Choice { step, is_at_rest: is_at_rest.get() }
     }
 
     /// Whether the last state or the last step of a path violates a property.
@@ -184,7 +208,7 @@ impl FairGraph {
     /// The way of the goal itself is a cycle.
     fn ways_to(&self, goal: usize) -> Vec<Option<(Step, usize)>> {
         let mut ways = vec![None; self.states.len()];
-        let mut queue = std::collections::VecDeque::from([goal]);
+        let mut queue = VecDeque::from([goal]);
         while let Some(to) = queue.pop_front() {
             for &(from, action) in &self.steps_into[to] {
                 if ways[from].is_none() {

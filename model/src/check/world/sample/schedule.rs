@@ -109,10 +109,13 @@ impl Lane {
 }
 
 impl Events<'_> {
-    /// Returns whether a step need not be computed, because the schedule prefers a fair one that was found.
+    /// Returns whether a step need not be computed, because a schedule or a walk prefers one that was found.
     #[inline]
     pub(crate) fn is_outranked(&self, (what, kind): Doing) -> bool {
         let Sink::State(state) = &self.sink else { return false };
+        if self.is_unwanted((what, kind)) {
+            return true;
+        }
         state.first.get().filter(|(.., lane)| !lane.is_optional()).is_some_and(|first| {
             let lane = self.world.lane_of(self.from, what, kind);
             lane.is_some_and(|lane| lane.rank(self.from.schedule).is_none_or(|rank| rank > first))

@@ -9,7 +9,7 @@ use crate::check::explore::{StepKind, Taken};
 use crate::check::world::reduce::symmetry::Symmetry;
 use crate::check::world::sample::schedule::Rank;
 use crate::check::world::state::WorldState;
-use crate::check::world::{LEFT_OUT, Move, World};
+use crate::check::world::{Doing, LEFT_OUT, Move, World};
 
 /// A state whose steps are passed on as they are found.
 pub(crate) struct Direct<'a> {
@@ -17,6 +17,8 @@ pub(crate) struct Direct<'a> {
     symmetry: Option<&'a Symmetry>,
     /// The best rank among the steps that were found so far, under a schedule.
     pub(crate) first: &'a Cell<Option<Rank>>,
+    /// Says which steps are worth computing. Without it, all are.
+    is_wanted: Option<&'a dyn Fn(Doing) -> bool>,
     visit: &'a mut dyn FnMut(Hop<&WorldState>),
 }
 
@@ -51,7 +53,28 @@ impl World {
         first: &Cell<Option<Rank>>,
         visit: &mut dyn FnMut(Hop<&WorldState>),
     ) {
-        let sink = Sink::State(Direct { from, symmetry, first, visit });
+        self.hops_into(Direct { from, symmetry, first, is_wanted: None, visit });
+    }
+
+    /// Like [`Self::hops_directly`], but it may leave out the steps that are not wanted. One question
+    /// stands for all heartbeats on a link.
+    pub(crate) fn wanted_hops(
+        &self,
+        from: &WorldState,
+        is_wanted: &dyn Fn(Doing) -> bool,
+        visit: &mut dyn FnMut(Hop<&WorldState>),
+    ) {
+        // A schedule has to see all steps to choose its own.
+        if self.shape.schedules {
+            return self.scheduled_hops(from, visit);
+        }
+        let symmetry = self.symmetry.as_ref();
+        self.hops_into(Direct { from, symmetry, first: &Cell::new(None), is_wanted: Some(is_wanted), visit });
+    }
+
+    fn hops_into<'a>(&'a self, direct: Direct<'a>) {
+        let from = direct.from;
+        let sink = Sink::State(direct);
         let (link, bytes) = (HeartbeatLink::NONE, Vec::new());
         let mut events = Events { world: self, from, sink, wrong: 0, needs_silence: false, link, bytes };
         let queues = self.scenario.options.queues.is_some();
@@ -73,6 +96,14 @@ impl World {
             self.fail_arrives(from, to, subject, &mut events);
         }
         self.own_moves(from, &mut events);
+    }
+}
+
+impl Events<'_> {
+    /// Whether a step need not be computed, because a walk will not take it.
+    #[inline]
+    pub(crate) fn is_unwanted(&self, doing: Doing) -> bool {
+        matches!(&self.sink, Sink::State(Direct { is_wanted: Some(is_wanted), .. }) if !is_wanted(doing))
     }
 }
 

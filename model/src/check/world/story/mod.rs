@@ -33,7 +33,7 @@ How to read the steps
   connection   each node opens one to each other node: PINGs go out on it, and PONGs come back on it";
 
 /// The greatest number of states that are searched for an end without violation.
-const MAX_SEARCHED: usize = 20_000;
+pub(super) const MAX_SEARCHED: usize = 20_000;
 
 /// A counterexample in words.
 #[derive(Clone, Debug)]
@@ -229,7 +229,7 @@ impl World {
             if hopeless.contains(&state) || !seen.insert(state.clone()) {
                 continue;
             }
-            if seen.len() + hopeless.len() > MAX_SEARCHED {
+            if seen.len() + hopeless.len() > self.max_searched {
                 return None;
             }
             let mut moves = false;
