@@ -135,3 +135,20 @@ fn an_interrupted_search_tells_how_far_it_came() -> io::Result<()> {
     assert!((8..30).contains(&complete), "{stdout}");
     Ok(())
 }
+
+#[test]
+#[ignore = "slow"]
+fn a_hunt_answers_a_world_of_six_nodes_with_a_run_that_can_be_replayed() -> io::Result<()> {
+    let world = concat!(env!("CARGO_MANIFEST_DIR"), "/../proofs/six-nodes/H02.toml");
+    let slotproof = |words: &[&str]| run(&tool().to_string_lossy(), words, "", Duration::from_secs(300));
+    let found = slotproof(&["check", world, "--first"])?;
+    assert_eq!(found.status.code(), Some(1), "{}", found.text());
+    assert!(
+        found.stdout.contains("cut off (--first)") && found.stdout.contains("HUNTED"),
+        "{}",
+        found.text()
+    );
+    let story = tempfile::NamedTempFile::new()?;
+    std::fs::write(&story, &found.stdout)?;
+    slotproof(&["replay", &story.path().to_string_lossy(), "--world", world])?.success().map(drop)
+}

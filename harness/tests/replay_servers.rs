@@ -123,3 +123,27 @@ fn valkey_does_what_its_rules_say() -> io::Result<()> {
 fn redis_8_does_what_its_rules_say() -> io::Result<()> {
     does_what_its_rules_say(redis_8())
 }
+
+/// A replica loads the epoch 0, whatever its `nodes.conf` says.
+#[test]
+#[ignore = "needs Valkey 9.1"]
+fn a_start_that_cannot_be_set_up_refutes_nothing() -> io::Result<()> {
+    let Program::Compatible(server) = valkey() else { panic!("Valkey has a path") };
+    let folder = tempfile::tempdir()?;
+    let world = folder.path().join("world.toml");
+    let story = folder.path().join("story.txt");
+    std::fs::write(
+        &world,
+        "name = 'w'\nfamily = 'failover'\nabout = 'y'\nrules = 'valkey_9_1'\nslots = 1\nstale_headers = 0\n\
+         node = [{ name = 'A', epoch = 2, slots = [0] }, { name = 'P', epoch = 1 }, \
+         { name = 'R', epoch = 3, replica_of = 'P' }]\n\
+         [[operator]]\nscript = ['R: RESET SOFT']\n[options]\ngossip = false\n[[never]]\nstate = 'P.replica_of == R'",
+    )?;
+    std::fs::write(
+        &story,
+        run(&tool().to_string_lossy(), &["check", &world.to_string_lossy()], "", LIMIT)?.stdout,
+    )?;
+    let text = replay("--live --server", &[&server, &story, Path::new("--world"), &world])?.text();
+    assert!(text.contains("the start cannot be set up") && !text.contains("NOT do the same"), "{text}");
+    Ok(())
+}

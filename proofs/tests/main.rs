@@ -18,6 +18,7 @@ mod fixes;
 mod guarded;
 mod handover;
 mod hazards;
+mod hunt;
 mod key_slots;
 mod language;
 mod layers;

@@ -81,7 +81,11 @@ pub(crate) fn run(args: &Check, names: &[String], limits: &Limits) -> Result<Exi
                 is_finished = false;
                 break;
             }
-            let run = explore_quietly(args, &scenario, limits)?;
+            let mut run = explore_quietly(args, &scenario, limits)?;
+            // The other columns try all other values, so the advice to do that is left out.
+            if let Some(Sweep { key, .. }) = args.sweep.as_ref().filter(|it| it.values == ["all"]) {
+                run.findings.beyond_bounds.retain(|note| !note.contains(&format!("`--sweep {key}=all`")));
+            }
             is_bounded |= run.status == Status::CutOff;
             is_finished &= run.checked.is_finished();
             columns.push(Column { name, run });

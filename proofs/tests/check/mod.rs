@@ -2,6 +2,7 @@
 //! than `model`, and has the other uses of Stateright's generic search.
 
 mod cards;
+mod choices;
 mod compare;
 mod explore;
 mod language;

@@ -13,14 +13,15 @@ use super::limits::{Limit, Limits};
 use super::watch::Watch;
 use super::{News, memory};
 
-/// The number of stored states from which a search counts as large.
-const LARGE: usize = 50_000;
-/// The hunt may visit one state for this number of further stored ones.
-const SHARE: usize = 4;
+/// A search counts as large if this number of states wait to be expanded. That tells an exploding search
+/// from a long one better than the number of stored states does.
+const LARGE: usize = 20_000;
+/// The hunt may visit one state for this number of further waiting ones.
+const SHARE: usize = 2;
 /// The number of visited states at which the hunt ends.
 const MAX_VISITED: usize = 1_000_000;
-/// The number of stored states from which a search ends if it could only find shorter runs.
-const TOO_LARGE: usize = 1_000_000;
+/// The number of waiting states from which a search ends if it could only find shorter runs.
+const TOO_LARGE: usize = 200_000;
 /// The hunt runs only while this much of a limit on memory is free, so that the search never lacks any.
 const FREE_BYTES: u64 = 512 << 20;
 
@@ -61,12 +62,9 @@ impl<'a> Hunter<'a> {
         at: &Progress,
         watch: &Watch<'_, impl FnMut(News<'_>)>,
     ) -> ControlFlow<()> {
-        if at.states < LARGE || at.frontier == 0 {
-            return ControlFlow::Continue(());
-        }
         let limits = self.limits;
         let has_room = || limits.memory.is_none_or(|most| memory("VmRSS:") + FREE_BYTES <= most);
-        let share = ((at.states - LARGE) / SHARE).min(MAX_VISITED);
+        let share = (at.frontier.saturating_sub(LARGE) / SHARE).min(MAX_VISITED);
         let mut flow = ControlFlow::Continue(());
         while !self.open.is_empty() && flow.is_continue() {
             let found = self.hunt.advance(share, &mut || {
@@ -91,7 +89,7 @@ impl<'a> Hunter<'a> {
             self.hunt.free_memory();
         }
         // The exit status is certain only if some result is not as expected.
-        if self.open.is_empty() && self.forbids_a_run && at.states >= TOO_LARGE {
+        if self.open.is_empty() && self.forbids_a_run && at.frontier >= TOO_LARGE {
             return watch.stop(Limit::Answered);
         }
         flow

@@ -1,0 +1,99 @@
+//! Tests the choices of a file that a verdict names, and the lines STOP and START.
+
+use slotproof_model::check::scenario::{Evidence, Scenario};
+use slotproof_model::check::world::{Findings, World};
+
+const HEAD: &str =
+    "name = 'w'\nfamily = 'failover'\nabout = 'y'\nstale_headers = 0\nexpect = { S6 = 'holds' }";
+
+fn checked(scenario: Scenario) -> Findings {
+    let findings = World::new(scenario).expect("a world").check(100_000);
+    assert_eq!(findings.evidence, Evidence::Explored);
+    findings
+}
+
+/// A move whose MIGRATE has this mark for a refusal.
+fn move_with(mark: &str) -> String {
+    format!(
+        "{HEAD}\nslots = 3\nkey = [{{ name = 'k', slot = 1, at = 'A' }}]\n\
+         node = [{{ name = 'A', epoch = 1, slots = [0, 1] }}, {{ name = 'B', epoch = 2, slots = [2] }}]\n\
+         [[operator]]\nscript = ['B: SETSLOT 1 IMPORTING A', 'A: SETSLOT 1 MIGRATING B', 'A -> B{mark}: MOVE 1', \
+         'B: SETSLOT 1 NODE B', 'A: SETSLOT 1 NODE B']"
+    )
+}
+
+#[test]
+fn only_a_script_that_ignores_a_refused_migrate_loses_the_key() {
+    for (mark, times, is_lost) in [("?", "0", false), ("?", "1", true), ("", "1", false), ("~", "1", false)] {
+        let found =
+            checked(Scenario::parse_changed(&move_with(mark), "refused_migrates", times).expect("a key"));
+        assert_eq!(found.violation("S6").is_some(), is_lost, "{mark} {times}: {found}");
+        assert!(found.untried.is_empty(), "{found}");
+    }
+}
+
+#[test]
+fn a_verdict_names_each_choice_until_it_is_tried() {
+    for key in ["clients", "refused_migrates"] {
+        for (value, is_named) in [("0", true), ("1", false)] {
+            let notes = checked(Scenario::parse_changed(&move_with(""), key, value).expect("a key"))
+                .beyond_bounds
+                .concat();
+            assert_eq!(notes.contains(&format!("`--sweep {key}=0..1`")), is_named, "{notes}");
+            assert!(notes.contains("`--sweep epoch_order=all`"), "{notes}");
+        }
+    }
+}
+
+#[test]
+fn a_sweep_deals_the_epochs_out_in_each_order() {
+    let text = "like = 'migration-stolen'";
+    let epochs = |order: &str| {
+        Scenario::parse_changed(text, "epoch_order", order).map(|it| [0, 1, 2].map(|n| it.nodes[n].epoch))
+    };
+    let orders = Scenario::parse(text).and_then(|it| it.swept_values("epoch_order", "all")).expect("orders");
+    let all = Vec::from_iter(orders.iter().map(|order| epochs(order).expect("an order")));
+    assert_eq!(all, [[1, 2, 3], [1, 3, 2], [2, 1, 3], [3, 1, 2], [2, 3, 1], [3, 2, 1]]);
+    assert!(["A<B", "A<B<B", "A<B<C<D", ""].iter().all(|order| epochs(order).is_err()));
+}
+
+/// A master whose files lack its key, with a replica and a script.
+fn shard_with(script: &str, more: &str) -> String {
+    format!(
+        "{HEAD}\nslots = 1\nkey = [{{ name = 'k', slot = 0, at = 'A', unsaved_at = ['A'] }}]\n\
+         node = [{{ name = 'A', epoch = 1, slots = [0] }}, {{ name = 'R', replica_of = 'A' }}]\n\
+         [[operator]]\nscript = [{script}]\n{more}"
+    )
+}
+
+#[test]
+fn a_rolling_update_needs_its_failover() {
+    for more in ["", "[options]\nkeep_unread_disks = false\nkeep_unread_reports = false"] {
+        for (failover, is_lost) in [("", true), ("'R: FAILOVER', 'wait A.replica_of == R',", false)] {
+            let text = shard_with(&format!("{failover} 'A: STOP', 'A: START', 'wait A.up'"), more);
+            let found = checked(Scenario::parse(&text).expect("a scenario"));
+            assert_eq!(found.violation("S6").is_some(), is_lost, "{text}\n{found}");
+            assert!(found.untried.is_empty(), "{found}");
+        }
+    }
+}
+
+#[test]
+fn a_stopped_node_stays_down_and_is_suspected() {
+    let script = "'A: STOP', 'wait R.sees(A).pfail', 'wait A.up', 'A: START'";
+    let found = checked(Scenario::parse(&shard_with(script, "")).expect("a scenario"));
+    assert_eq!(Vec::from_iter(found.untried_parts.keys()), ["operator 1", "wait A.up"]);
+}
+
+#[test]
+fn wrong_lines_about_processes_are_refused() {
+    for (line, advice) in [
+        ("A: START", "wants a line `A: STOP`"),
+        ("A: RESTART", "write `A: STOP`"),
+        ("A: STOP NOW", "without arguments"),
+    ] {
+        let text = shard_with(&format!("'R: STOP', 'R: START', '{line}'"), "");
+        let mistake = Scenario::parse(&text).expect_err(line).0;
+        assert!(mistake.contains(advice), "{mistake}");
+    }
+}
