@@ -74,6 +74,7 @@ pub(crate) struct Check {
     pub(super) compare: Vec<String>,
     /// Explore each world with several values of one key of its file, and print one table:
     /// `--sweep stale_headers=0..2`, `--sweep crashes=1,3` or `--sweep node.A.epoch=1..4`.
+    /// `--sweep epoch_order=all` tries each order of the epochs with which the masters begin.
     #[arg(long, value_name = "KEY=VALUES", value_parser = table::sweep, conflicts_with_all = ["list", "all"])]
     pub(super) sweep: Option<Sweep>,
     /// Explore each world also with this value of a switch, and say what is fixed, what is newly broken,
@@ -94,7 +95,7 @@ pub(crate) struct Check {
     /// same, and a counterexample may not be the shortest. It works with --svg, and not with --html.
     #[arg(long, conflicts_with_all = ["list", "html"])]
     partial_order: bool,
-    /// Stop exploring a world at its first violation.
+    /// Stop exploring a world at its first violation. In a large world, a random walk may find it.
     #[arg(long)]
     first: bool,
     /// Stop exploring a world when this number of states is stored.
@@ -313,6 +314,9 @@ fn explore(
         (method.disk, method.mesh, method.is_reduced) = (args.disk.on_disk(), mesh, args.partial_order);
         method.is_compared = !args.switch.is_empty();
         method.judges_reads = !method.is_compared;
+        // A built-in world is known to end, so a hunt would only delay its result.
+        method.hunts =
+            !args.scenarios.is_empty() && Scenario::built_in(&scenario.name).as_ref() != Ok(scenario);
         Run::new(scenario, &args.without, method, limits, tell)
     });
     out::passed();

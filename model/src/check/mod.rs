@@ -4,6 +4,7 @@ pub mod cards;
 pub mod compare;
 mod environment;
 pub mod explore;
+pub mod hunt;
 pub mod language;
 pub mod limits;
 #[doc(hidden)]
@@ -12,6 +13,7 @@ pub mod meanings;
 pub mod old_phrases;
 pub mod properties;
 pub mod questions;
+mod random;
 mod renamed;
 pub mod retrace;
 pub mod scenario;

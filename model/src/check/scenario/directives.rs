@@ -35,6 +35,9 @@ pub struct DirectiveSpec {
     /// These nodes hold reads for as long as they pause writes, in an atomic migration or a manual
     /// failover. No server does that: the key tries a fix for stale reads. The default is false.
     pub pauses_reads: Option<bool>,
+    /// A fault budget: how often these nodes together may refuse the key of a MIGRATE, as a target at its
+    /// `maxmemory` does. The source keeps the key, and the operator gets an error. Each table has its own budget.
+    pub refused_migrates: Option<u8>,
 }
 
 impl Scenario {
@@ -58,6 +61,10 @@ impl Scenario {
 
     pub(crate) fn pauses_reads(&self, node: usize) -> bool {
         self.directive(node, |it| it.pauses_reads) == Some(true)
+    }
+
+    pub(crate) fn refuses_migrates(&self) -> bool {
+        self.directives.iter().any(|table| table.refused_migrates.is_some_and(|times| times > 0))
     }
 
     pub(crate) fn has_any_long_pauses(&self) -> bool {

@@ -15,6 +15,7 @@
 
 mod events;
 mod extension;
+mod hunt;
 mod init;
 mod names;
 mod reduce;
@@ -35,11 +36,12 @@ use stateright::{Model, Property};
 use super::explore::{Explorable, Interner, Pair, Parts, StepKind, Successor, Taken, Visit};
 use super::questions::Question;
 use super::scenario::{
-    Account, Client, FaultKind, Incident, MAX_BUDGETS, MAX_NODES, Scenario, ScenarioError,
+    Account, Client, FaultKind, Incident, MAX_BUDGETS, MAX_NODES, ProcessCommand, Scenario, ScenarioError,
 };
 use crate::input::Timer;
 
 pub use extension::{ClusterStep, Extension};
+pub(super) use hunt::Walks;
 pub use reduce::order::{PartialOrder, Reduction};
 pub(crate) use shell::node_id;
 use shell::{In, Outcome, Pick, Sent};
@@ -93,6 +95,8 @@ pub struct World {
     /// The rule and the properties of another crate.
     own: extension::Own,
     for_stateright: verdict::for_stateright::ForStateright,
+    /// The greatest number of states that a story searches for an end without violation.
+    max_searched: usize,
     /// The number of this world. [`LAST`] uses it to tell worlds apart.
     identity: u64,
 }
@@ -172,6 +176,12 @@ pub(crate) enum Move {
     },
     Command {
         operator: u8,
+    },
+    /// An operator stops a node, or lets it start again.
+    Process {
+        operator: u8,
+        node: u8,
+        command: ProcessCommand,
     },
     /// A replica executes the next command of an operator before its master does.
     Repeats {
@@ -698,8 +708,9 @@ impl Explorable for World {
             && s.cut_out == 0
             && s.messages.fails == [0; MAX_NODES]
             && s.cut_links == 0
-            && (0..self.shape.nodes)
-                .all(|n| matches!(s.nodes[n].life, Life::Up | Life::Dead) || self.stays_out(s, n))
+            && (0..self.shape.nodes).all(|n| {
+                matches!(s.nodes[n].life, Life::Up | Life::Dead | Life::Stopped) || self.stays_out(s, n)
+            })
             && s.transfers.iter().all(|t| t.stage == state::Stage::Orphaned)
             && s.operators[..self.shape.operators]
                 .iter()

@@ -57,7 +57,7 @@ impl World {
                     steps.add(Move::Fault(FaultKind::Pause.at(node).then(OVER)), StepKind::Fair, &mut next);
                 }
                 Life::Down | Life::Absent => self.restart(s, node, steps),
-                Life::Dead => {}
+                Life::Dead | Life::Stopped => {}
             }
             self.room_again(s, node, steps);
             self.cuts(s, node, steps);
@@ -135,11 +135,15 @@ impl World {
         doing: Doing,
         steps: &mut Events<'_>,
     ) {
+        if steps.is_unwanted(doing) {
+            return;
+        }
         let for_good = kind == FaultKind::Death;
         let cell = &mut base.nodes[node];
         cell.life = match kind {
             FaultKind::Death => Life::Dead,
             FaultKind::Absence => Life::Absent,
+            _ if matches!(doing.0, Move::Process { .. }) => Life::Stopped,
             _ => Life::Down,
         };
         cell.suspectable_after_pause = 0;

@@ -52,7 +52,7 @@ pub struct Findings {
     pub(crate) unlisted_lack_election: Vec<&'static str>,
     /// Whether a replica has won an election in some run.
     pub(crate) has_winner: bool,
-    /// What the bounds of the scenario leave out, as far as a result depends on it.
+    /// What the bounds and the choices of the scenario leave out, as far as a result depends on it.
     pub beyond_bounds: Vec<String>,
     /// The conditions that options add to each result without a violation.
     pub assumes: Vec<String>,
@@ -88,6 +88,7 @@ impl World {
             self.telling_counterexample(report, name)
                 .is_some_and(|run| self.is_due_to_spent_elections(name, run))
         };
+        let choices = if is_whole { scenario.other_choices() } else { Vec::new() };
         let mut findings = Findings {
             verdict: if is_whole { Verdict::Verified } else { Verdict::CutOff },
             states: report.states,
@@ -105,7 +106,7 @@ impl World {
             unlisted: self.unlisted_names().map(standing).collect(),
             unlisted_lack_election: self.unlisted_names().filter(lacks_election).collect(),
             has_winner,
-            beyond_bounds: left_out.into_iter().filter(|_| has_claim).chain(advice).collect(),
+            beyond_bounds: left_out.into_iter().chain(choices).filter(|_| has_claim).chain(advice).collect(),
             assumes: scenario.assumes(),
             about_rules: scenario.about_rules(),
             excused_writes,
@@ -140,9 +141,7 @@ impl World {
                 }
                 (None, false) => findings.not_violated.push(name.into()),
                 (Some(_), true) => {}
-                (None, true) => {
-                    findings.not_tried.push(format!("no run reaches the state of the question `{name}`"))
-                }
+                (None, true) => findings.not_tried.push(Findings::unreached(name)),
             }
         }
     }
@@ -210,6 +209,11 @@ impl Scenario {
 }
 
 impl Findings {
+    /// Returns the sentence of `not_tried` for a question without a run.
+    pub(crate) fn unreached(question: &str) -> String {
+        format!("no run reaches the state of the question `{question}`")
+    }
+
     /// Returns the result of the property or question with this name.
     pub fn result(&self, name: &str) -> Option<&Judged> {
         self.results.iter().find(|it| it.name == name)
