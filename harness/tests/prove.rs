@@ -34,8 +34,9 @@ fn only_the_expected_answers_of_a_solver_count() {
 fn the_obligations_are_files() {
     let dir = tempfile::tempdir().unwrap();
     assert_eq!(run(&["prove", "--write", dir.path().to_str().unwrap()]).0, 0);
-    let text = std::fs::read_to_string(dir.path().join("shards-forget.unsat.smt2")).unwrap();
-    assert!(text.ends_with("(check-sat)\n") && dir.path().join("shards.spec").is_file());
+    let text = std::fs::read_to_string(dir.path().join("job-forget.unsat.smt2")).unwrap();
+    assert!(text.ends_with("(check-sat)\n") && dir.path().join("job.spec").is_file());
+    assert!(std::fs::read_to_string(dir.path().join("job.ivy")).unwrap().starts_with("#lang ivy"));
 }
 
 #[test]

@@ -225,6 +225,16 @@ pub enum Mutation {
     /// A replica drops its data for a dump while a forced failover waits for votes (as in Slotproof
     /// b8132e00). Breaks: the master serves each confirmed write (S18).
     LoadsDuringFailover,
+    /// The router serves a slot that a hand-over holds.
+    ServesFrozenSlot,
+    /// The router answers reads of a slot that a hand-over holds, and holds only its writes.
+    ReadsFrozenSlot,
+    /// A hand-over holds only the first of its slots.
+    FreezesFirstSlotOnly,
+    /// A hand-over does not wait for the confirmation of a replica that is marked PFAIL.
+    SkipsSuspectedReplicas,
+    /// A promoted replica still reads the terms in the stream of its former master.
+    MasterReadsTerms,
 }
 
 impl Mutation {

@@ -202,7 +202,14 @@ impl RouteTable {
                 return Route::DownForWrites;
             }
         }
-        if self.holds(slot) {
+        let waits = self.holds(slot);
+        #[cfg(feature = "check")]
+        let waits = match self.mutation {
+            Some(crate::mutation::Mutation::ServesFrozenSlot) => false,
+            Some(crate::mutation::Mutation::ReadsFrozenSlot) => waits && kind.write,
+            _ => waits,
+        };
+        if waits {
             return Route::TryAgain;
         }
         if kind.migrate && (migrating.is_some() || importing) {

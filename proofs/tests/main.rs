@@ -18,6 +18,7 @@ mod fixes;
 mod guarded;
 mod handover;
 mod hazards;
+mod ivy;
 mod key_slots;
 mod language;
 mod layers;

@@ -15,8 +15,8 @@ const NO_SOLVER: &str = "LEFT OUT: z3 was not found. Install it, or name another
 
 /// What a reader might take for proved, although no solver checks it.
 const LIMITS: [&str; 2] = [
-    "No theorem follows a client's write: only model checks and tests show that writes survive a move.",
-    "Voting, moving and repeated moves have separate proofs, and no solver checks that they fit together.",
+    "It is assumed, and only tested, that the server's streams and files carry each write whole and in order.",
+    "A failover or a restart within one shard can still lose writes, and a read at a replica may be old.",
 ];
 
 /// Prove theorems about the hand-over's specification, and check the code of the node against it.
@@ -35,7 +35,7 @@ pub(crate) struct Prove {
     #[arg(long, value_name = "N", default_value_t = 1)]
     #[arg(value_parser = clap::value_parser!(u8).range(0..=i64::from(RoleSearch::MOST_DISTURBANCES)))]
     disturbances: u8,
-    /// Write the specification and its obligations (SMT-LIB) into this directory, and check nothing.
+    /// Write the specification, its form for Ivy and its obligations (SMT-LIB) into this directory, and check nothing.
     #[arg(long, value_name = "DIR", exclusive = true)]
     write: Option<PathBuf>,
 }
@@ -64,24 +64,26 @@ pub(crate) fn run(args: &Prove) -> ExitCode {
 
 fn prove(args: &Prove) -> io::Result<bool> {
     let only = args.fault.map(|_| Check::Refinement).or(args.only);
-    let (parts, mut left_out) = (Part::all(), Vec::new());
+    let mut left_out = Vec::new();
     for check in Check::value_variants() {
         let holds = match check {
             _ if only.is_some_and(|it| it != *check) => None,
             Check::Induction => {
                 let solver = solver(args.solver.as_deref().or(only.map(|_| "z3")))?;
                 out::line(
-                    "Induction: a solver checks each part of the specification alone, for any number of replicas, witnesses, ballots, crashes and jobs.",
+                    "Induction: a solver checks the specification of a whole job and that of a series of jobs, for any number of replicas, witnesses, writes, ballots and crashes.",
                 );
-                induction(solver.as_ref(), &parts)
+                induction(solver.as_ref(), &Part::specifications())
             }
             Check::Exploration => {
-                out::line("Exploration: Stateright tries all orders of each part for a small cluster.");
-                Some(exploration(&parts))
+                out::line(
+                    "Exploration: Stateright tries all orders for a small cluster. Its views of the job leave out single writes and epochs.",
+                );
+                Some(exploration(&Part::all()))
             }
             Check::Refinement => {
                 out::line(
-                    "Refinement: the code of each role gets its inputs in all orders, and is compared with the parts ballots and shards.",
+                    "Refinement: the code of each role gets its inputs in all orders, and is compared with the specification of the job.",
                 );
                 Some(refinement(&RoleSearch::all(), args.disturbances, args.fault))
             }
@@ -99,7 +101,7 @@ fn prove(args: &Prove) -> io::Result<bool> {
     left_out.extend(args.fault.map(|_| "runs with more --disturbances, which this fault may need".into()));
     out::line(match left_out.is_empty() {
         true => format!(
-            "PROVED: the theorems of each part hold for any size, and the code follows the parts ballots and shards within its bounds (--disturbances {}).",
+            "PROVED: under their assumptions the theorems hold for any size, and the code follows the specification of the job within its bounds (--disturbances {}).",
             args.disturbances
         ),
         false => format!(
@@ -117,7 +119,7 @@ fn prove(args: &Prove) -> io::Result<bool> {
 
 /// Runs a share of the proof that takes seconds. Returns whether it holds.
 pub(super) fn in_short() -> io::Result<bool> {
-    let shards: Vec<Part> = Part::all().into_iter().filter(|part| part.name() == "shards").collect();
+    let job: Vec<Part> = Part::specifications().into_iter().filter(|part| part.name() == "job").collect();
     let mut searches = RoleSearch::all();
     let shape = searches[0].shape();
     searches.retain(|search| search.shape() == shape);
@@ -130,15 +132,21 @@ pub(super) fn in_short() -> io::Result<bool> {
                 format!("The solver z3 proved {theorems} theorems about how two shards move a slot, for any number of replicas.")
             }),
             None => part.small_model().explore().map_err(|story| story.to_string()).map(|states| {
-                format!("Nothing is proved without the solver z3. The {theorems} theorems hold in all {states} states of a small cluster.")
+                let explored = part.explored_theorems().count();
+                format!("Nothing is proved without the solver z3. Of {theorems} theorems, {explored} were tried, and hold in {states} states of a small cluster.")
             }),
         };
-        result.map_err(|why| format!("The part {} is NOT PROVED:\n{why}", part.name()))
+        result.map_err(|why| format!("The specification {} is NOT PROVED:\n{why}", part.name()))
     };
-    if !in_parallel(&shards, check, |line: String| say(&line)) {
+    if !in_parallel(&job, check, |line: String| say(&line)) {
         return Ok(false);
     }
-    say("One of them says that the old and the new owner of a slot never both accept writes.");
+    say(match solver {
+        Some(_) => {
+            "The two shards never both accept writes, and each write of the exporting master reaches the new owner."
+        }
+        None => "One of them says that the old and the new owner of a slot never both accept writes.",
+    });
     let compare = |search: &RoleSearch| {
         let report = search.with_disturbances(0).run(None);
         report.map_err(|story| format!("The code of the {} is BROKEN:\n{story}", search.role()))
@@ -171,11 +179,12 @@ fn induction(solver: Option<&Solver>, parts: &[Part]) -> Option<bool> {
     let prove = |part: &Part| {
         let (name, theorems) = (part.name(), part.theorems().collect::<Vec<_>>().join("\n      - "));
         let count = solver.prove(part).map_err(|why| format!("{name}: {why}"))?;
-        Ok(format!("{name}: proved by {count} obligations, and each action is possible\n      - {theorems}"))
+        let assumed = part.assumptions().collect::<Vec<_>>().join("\n      - ");
+        Ok(format!(
+            "{name}: proved by {count} obligations, and each action is possible\n      - {theorems}\n   Assumed:\n      - {assumed}"
+        ))
     };
-    let assumed = "nodes.conf survives; nodes do not lie; the terms name each node that can replace a master; \
-                   no operator forces the job; the parts fit together";
-    Some(each(parts, prove, assumed))
+    Some(in_parallel(parts, prove, |line| out::line(format_args!("   {line}"))))
 }
 
 fn exploration(parts: &[Part]) -> bool {
@@ -184,14 +193,15 @@ fn exploration(parts: &[Part]) -> bool {
         let about = model.about();
         let states = model.explore().map_err(|story| format!("{name} is BROKEN:\n{story}"))?;
         Ok(format!(
-            "{name}: {states} states, explored to the end ({about})\n      - its theorems hold, and in the end {}",
+            "{name}: {states} states, explored to the end ({about})\n      - these theorems hold: {}\n      - in the end {}",
+            part.explored_theorems().collect::<Vec<_>>().join(", "),
             part.goal().unwrap_or_default()
         ))
     };
     each(
         parts,
         explore,
-        "to reach the end, faults and new ballots stop, and each node takes the steps that stay possible",
+        "in shards and keys, the voters choose as the induction shows; to reach the end, faults and new ballots stop, and each node takes the steps that stay possible",
     )
 }
 
@@ -241,7 +251,8 @@ fn in_parallel<T: Sync, R: Send>(
 fn write(directory: &Path) -> io::Result<()> {
     let named = |e: io::Error| io::Error::new(e.kind(), format!("{}: {e}", directory.display()));
     std::fs::create_dir_all(directory).map_err(named)?;
-    for part in Part::all() {
+    for part in Part::specifications() {
+        std::fs::write(directory.join(format!("{}.ivy", part.name())), part.ivy()).map_err(named)?;
         std::fs::write(directory.join(format!("{}.spec", part.name())), part.text()).map_err(named)?;
         for it in part.obligations() {
             let answer = if it.is_satisfiable { "sat" } else { "unsat" };
@@ -250,7 +261,7 @@ fn write(directory: &Path) -> io::Result<()> {
         }
     }
     out::line(format_args!(
-        "{} has the specification. The name of each obligation has its expected answer.",
+        "{} has the specifications, also for Ivy. The name of each obligation has its expected answer.",
         directory.display()
     ));
     Ok(())

@@ -7,8 +7,9 @@ use slotproof_model::check::spec::{Obligation, Part};
 
 use super::tools::run;
 
-/// The time for one obligation. z3 needs a few seconds for the hardest one.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(120);
+/// The time for one obligation. z3 needs a few seconds for the hardest one, and the rest is for a
+/// loaded machine.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// A program that reads an SMT-LIB file, with the arguments that stand before the name of the file.
 #[derive(Clone, Debug)]

@@ -8,7 +8,7 @@ use crate::config::{Config, Keyspace};
 use crate::effect::{Effect, Effects, Reply};
 use crate::input::Dice;
 use crate::protocol::own_rule::jobs::is_for_own_rule;
-use crate::protocol::step::StepContext;
+use crate::protocol::step::{StepContext, mutation};
 use crate::state::NodeState;
 use crate::state::own_rule::{AnyInput, Around};
 
@@ -176,6 +176,10 @@ impl NodeState {
             JobInput::ConnectionLost(job) => self.job_event(job, Event::ConnectionLost, cx),
             JobInput::DataRefused(job) => self.job_event(job, Event::DataRefused, cx),
             JobInput::Timer { job, timer } => self.job_event(job, Event::Timer(timer), cx),
+            JobInput::FromMaster(Notice::Handover(terms)) if mutation!(cx.config, MasterReadsTerms) => {
+                self.read_terms(&terms, cx)
+            }
+            // A master that confirmed the terms would let the slots move without its own writes.
             JobInput::FromMaster(_) if self.is_master() => {}
             JobInput::FromMaster(notice) => self.notice(notice, cx),
             JobInput::Loaded(notices) => {

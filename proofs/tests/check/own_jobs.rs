@@ -177,8 +177,22 @@ fn a_variant_that_loses_keys_outside_of_a_record_does_not_pass() {
     ] {
         let search = RoleSearch::all().into_iter().find(|it| it.role() == role).expect(role);
         let broken = search.with_disturbances(0).run_with_rule(rule).expect_err("keys are lost");
-        assert!(broken.why.contains("only a world judges"), "{broken}");
+        // The specification itself forbids a target to go on without the keys.
+        let why = if role == "target" { "with the events [delete]" } else { "only a world judges" };
+        assert!(broken.why.contains(why), "{broken}");
     }
+}
+
+#[test]
+fn the_search_of_a_role_finds_a_source_that_stops_forwarding_writes() {
+    let rule = Rule(|node, _, input| {
+        node.built_in_job(input);
+        if let Some(job) = node.state().jobs().iter().find(|it| it.stage == Stage::Enlisting).cloned() {
+            node.set_stage(job.name, Stage::Establishing);
+        }
+    });
+    let broken = RoleSearch::all()[0].with_disturbances(0).run_with_rule(rule).expect_err("writes are lost");
+    assert!(broken.why.contains("forwards(S)"), "{broken}");
 }
 
 #[test]

@@ -61,7 +61,7 @@ impl Report {
         match &self.theorem {
             Some(theorem) if theorem.applies => lines.push(format!(
                 "The hand-over's theorem applies: {} assumptions hold here, and no plan can check {} more (--verbose). \
-                 It does not follow a write: that keys survive rests on model checks and tests of other clusters.",
+                 By it, the source's writes reach the target. That streams and files carry them is only tested.",
                 theorem.checked.len(),
                 theorem.not_checkable.len()
             )),

@@ -1,8 +1,10 @@
 # Any number of jobs for the same slots, one after the other: epochs, claims, and what third nodes believe.
 #
 # A tenure is the time for which one shard has the slots. Each action is a whole phase of a job, and
-# assumes the theorems of `shards` that it names. Those hold for a later job too, because that job
+# assumes the theorems of `job` that it names. Those hold for a later job too, because that job
 # begins only if its terms name each node of the shard that may still act on the earlier one.
+
+assumption "each job keeps the theorems of `job` without their exceptions, and the greater epoch wins on the bus; no solver joins `claims` with `job`"
 
 ordered Tenure: t u
 ordered Epoch: e x
@@ -32,7 +34,7 @@ environment write(t)
     assume serves(t)
     set complete(u) := complete(u) and u = t
 
-# An election, a collision or another import. By `no_later_claim`.
+# An election, a collision or another import. By `frozen_shard`.
 environment raise_epoch(t, e)
     assume serves(t) and some x: claim(t, x) and x < e
     tell claim(t, e)
@@ -46,7 +48,7 @@ fair environment stay(t)
     assume held(t) and not ended(t)
     set held(t) := false
 
-# By `one_outcome` and `no_write_lost`. The epoch is above the one in FROZEN.
+# By `one_outcome`, `writes_arrive`, `no_other_write` and `greater_epoch`.
 environment move(t, u, e)
     assume held(t) and not ended(t) and t < u and all x: claim(t, x) -> x < e
     set ended(t) := true, begun(u) := true, complete(u) := complete(t)

@@ -6,6 +6,8 @@ pub(super) const MOST_NAMES: usize = 16;
 /// A specification that has been read. Sorts, names and relations are referred to by their positions.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Spec {
+    /// What must be true of a real cluster, in words. Nothing checks it.
+    pub(super) assumptions: Vec<String>,
     pub(super) sorts: Vec<Sort>,
     pub(super) names: Vec<Name>,
     pub(super) relations: Vec<Relation>,
@@ -16,7 +18,7 @@ pub(super) struct Spec {
     /// The inductive invariant. The theorems are among its parts.
     pub(super) invariants: Vec<Invariant>,
     /// What the fair actions lead to, in words and as a formula.
-    pub(super) goal: Option<(String, Formula)>,
+    pub(super) goals: Vec<(String, Formula)>,
 }
 
 #[derive(Clone, Debug)]
@@ -92,7 +94,7 @@ pub(super) struct Action {
     pub(super) event: Option<String>,
     /// The conditions that the node checks, each with its text.
     pub(super) required: Vec<(Formula, String)>,
-    /// The conditions that its shell or another part guarantees.
+    /// The conditions that its shell or its environment is assumed to guarantee.
     pub(super) assumed: Vec<Formula>,
     pub(super) updates: Vec<Update>,
 }
@@ -103,6 +105,29 @@ pub(super) struct Invariant {
     /// What it says, if it is a theorem.
     pub(super) words: Option<String>,
     pub(super) formula: Formula,
+}
+
+impl Formula {
+    pub(super) fn reads(&self, relation: usize) -> bool {
+        self.has_atom(&|atom| matches!(atom, Self::Holds(read, _) if *read == relation))
+    }
+
+    /// Whether a variable or a constant occurs in the formula.
+    pub(super) fn names(&self, name: usize) -> bool {
+        self.has_atom(&|atom| match atom {
+            Self::Holds(_, arguments) => arguments.contains(&name),
+            Self::Equal(a, b) | Self::Less(a, b) => [*a, *b].contains(&name),
+            _ => false,
+        })
+    }
+
+    fn has_atom(&self, is_meant: &dyn Fn(&Self) -> bool) -> bool {
+        match self {
+            Self::Holds(..) | Self::Equal(..) | Self::Less(..) => is_meant(self),
+            Self::Not(inner) | Self::For(_, _, inner) => inner.has_atom(is_meant),
+            Self::And(all) | Self::Or(all) => all.iter().any(|it| it.has_atom(is_meant)),
+        }
+    }
 }
 
 impl Action {

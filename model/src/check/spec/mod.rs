@@ -1,14 +1,16 @@
 //! The proof of the hand-over. `docs/proof.md` explains the method.
 //!
-//! The specification is written once, in the three files `*.spec`, and read in three ways.
+//! The specification is written once, in `job.spec` and `claims.spec`, and read in four ways.
 //!
 //! | entry | what it shows |
 //! |---|---|
 //! | [`Part::obligations`] | a solver proves the invariant by induction, for any size |
-//! | [`Part::small_model`] | Stateright explores all orders of a small cluster, where each job also ends |
+//! | [`Part::ivy`] | Ivy proves it again, with obligations of its own |
+//! | [`Part::small_model`] | Stateright explores all orders of a view for a small cluster, where each job also ends |
 //! | [`check_step`], [`RoleSearch`] | each step of a real node is a sequence of its actions |
 
 mod finite;
+mod ivy;
 mod language;
 mod parse;
 mod part;
@@ -16,6 +18,7 @@ mod refine;
 mod roles;
 mod small;
 mod smt;
+mod view;
 
 pub use finite::Bits;
 pub use part::Part;

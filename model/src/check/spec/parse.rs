@@ -84,6 +84,7 @@ impl<'t> Parser<'t> {
                 let body = self.words.drain(..length).map(|(word, _)| word).collect();
                 self.defined.insert(name, (parameter, body));
             }
+            "assumption" => self.sentence().map(|words| self.spec.assumptions.push(words))?,
             "axiom" => self.closed().map(|axiom| self.spec.axioms.push(axiom))?,
             "initially" => self.spec.initially = self.updates()?,
             word @ ("theorem" | "invariant") => {
@@ -96,7 +97,8 @@ impl<'t> Parser<'t> {
             "goal" => {
                 let words = self.sentence()?;
                 self.expect(":")?;
-                self.spec.goal = Some((words, self.closed()?));
+                let formula = self.closed()?;
+                self.spec.goals.push((words, formula));
             }
             other => return Err(format!("no statement begins with `{other}`")),
         }

@@ -7,7 +7,7 @@ use stateright::{Checker, HasDiscoveries, Model, Property};
 
 use super::Broken;
 use super::finite::{Bits, Finite, Values, applied};
-use super::language::{Action, Invariant, Spec};
+use super::language::{Action, Formula, Invariant, Spec};
 
 const INVARIANT: &str = "the invariant holds";
 const PROGRESS: &str = "a fair action is possible until the goal is reached";
@@ -25,6 +25,9 @@ pub(super) struct Cluster {
     /// A fact, and what no state keeps once that fact holds. Such a state stands for all their values: it has
     /// each step that some values allow, and the theorems must hold for all of them.
     pub(super) unknown: Option<(&'static str, Atoms)>,
+    /// An invariant that depends on what the view leaves out. The solver proves it of the whole
+    /// specification, so the search takes no step that breaks it.
+    pub(super) relies_on: Option<&'static str>,
 }
 
 /// A part of the specification for a small cluster. An action is a position among all its steps.
@@ -34,6 +37,7 @@ pub struct SmallModel {
     cluster: &'static Cluster,
     steps: Vec<(usize, Values)>,
     unknown: Option<(usize, Bits)>,
+    relied_on: Option<Formula>,
     /// Whether a step has computed a value that is kept from one that is not.
     reads_unknown: AtomicBool,
     was_possible: Vec<AtomicBool>,
@@ -52,7 +56,18 @@ impl SmallModel {
         let was_possible = spec.actions.iter().map(|_| AtomicBool::default()).collect();
         let fair_changes = finite.nothing().0.iter().map(|_| Default::default()).collect();
         let unknown = cluster.unknown.map(|(fact, atoms)| (finite.bit(fact, &[]), bits(&finite, atoms)));
-        Self { finite, cluster, steps, unknown, reads_unknown: false.into(), was_possible, fair_changes }
+        let relied_on = spec.invariants.iter().find(|it| Some(it.name.as_str()) == cluster.relies_on);
+        let relied_on = relied_on.map(|it| it.formula.clone());
+        Self {
+            finite,
+            cluster,
+            steps,
+            unknown,
+            relied_on,
+            reads_unknown: false.into(),
+            was_possible,
+            fair_changes,
+        }
     }
 
     /// Describes the cluster.
@@ -96,6 +111,24 @@ impl SmallModel {
         Ok(checker.unique_state_count())
     }
 
+    /// Takes these steps without any reduction, and returns the names of the theorems that are
+    /// false at their end.
+    pub(super) fn replay(&self, steps: &[&str]) -> Result<Vec<String>, String> {
+        let names: Vec<String> = (0..self.steps.len()).map(|step| self.format_action(&step)).collect();
+        let mut state = self.init_states().remove(0);
+        for name in steps {
+            let step =
+                names.iter().position(|it| it == name).ok_or_else(|| format!("`{name}` is no step"))?;
+            if !self.allows(step, (&state, &state)) {
+                return Err(format!("`{name}` is not possible"));
+            }
+            state = self.finite.apply(&self.action(step).updates, &state, self.steps[step].1);
+        }
+        let theorems = self.finite.spec.invariants.iter().filter(|it| it.words.is_some());
+        let broken = theorems.filter(|it| !self.finite.holds(&it.formula, &state, self.finite.constants));
+        Ok(broken.map(|it| it.name.clone()).collect())
+    }
+
     fn action(&self, step: usize) -> &Action {
         &self.finite.spec.actions[self.steps[step].0]
     }
@@ -127,7 +160,7 @@ impl SmallModel {
         let mut fair = (0..self.steps.len()).filter(|step| self.action(*step).is_fair);
         self.finite
             .spec
-            .goal
+            .goals
             .iter()
             .all(|(_, goal)| self.finite.evaluate(goal, certain, &mut { self.finite.constants }))
             || fair.any(|step| self.allows(step, certain) && self.next_state(state, step).is_some())
@@ -164,7 +197,7 @@ impl Model for SmallModel {
                 least
             }
         };
-        if next == *state {
+        if next == *state || self.relied_on.iter().any(|it| !self.finite.holds(it, &next, values)) {
             return None;
         }
         for ((old, new), [set, cleared]) in
@@ -192,9 +225,12 @@ impl Model for SmallModel {
     }
 }
 
+/// Returns the bits of those atoms that the view has.
 fn bits(finite: &Finite, atoms: Atoms) -> Bits {
     let mut bits = finite.nothing();
-    for (relation, rows) in atoms {
+    for (relation, rows) in
+        atoms.iter().filter(|(name, _)| finite.spec.relations.iter().any(|it| it.name == *name))
+    {
         rows.iter().for_each(|arguments| bits.set(finite.bit(relation, arguments), true));
     }
     bits

@@ -16,7 +16,8 @@ impl NodeState {
         let mut held = Vec::new();
         for record in self.handovers().iter().filter(|record| record.is_open() && self.is_master()) {
             let is_early = self.job(&record.terms.job).is_some_and(|job| job.may_give_up());
-            let slots = record.terms.slots.iter();
+            let count = if mutation!(config, FreezesFirstSlotOnly) { 1 } else { usize::MAX };
+            let slots = record.terms.slots.iter().take(count);
             match record.side {
                 Some(Role::Source) if is_early || mutation!(config, FreezesNothing) => {}
                 Some(Role::Source) => held.extend(slots.filter(|slot| self.myself().slots.contains(*slot))),

@@ -59,7 +59,10 @@ impl NodeState {
             Some(Role::Source) => mutation!(cx.config, SkipsSourceReplicas),
             _ => mutation!(cx.config, SkipsTargetReplicas),
         };
-        if self.awaited_replicas(name).is_some_and(|awaited| awaited.is_empty() || skips) {
+        let skips_suspects = mutation!(cx.config, SkipsSuspectedReplicas);
+        let is_skipped =
+            |id: &NodeId| skips || skips_suspects && self.peer(id).is_some_and(|it| it.is_pfail());
+        if self.awaited_replicas(name).is_some_and(|awaited| awaited.iter().all(is_skipped)) {
             self.handover_event(name, Event::Confirmed, cx);
         }
     }

@@ -92,7 +92,8 @@ impl NodeState {
     /// - **Source**: none, no server has such a rule
     /// - **Switches**: `hands_over`
     /// - **Worlds**: `handover`, `handover-source-dies`
-    /// - **Seeded faults**: `SkipsSourceReplicas` (S7), `RecordIsNotDurable` (S10)
+    /// - **Seeded faults**: `SkipsSourceReplicas` (S7), `RecordIsNotDurable` (S10),
+    ///   `SkipsSuspectedReplicas` (prove), `MasterReadsTerms` (prove)
     fn announce(&mut self, job: &Job, able: &[NodeId], cx: &mut StepContext<'_>) -> Result<(), String> {
         let is_master = |id: &NodeId| self.peer(id).is_some_and(|peer| peer.is_master());
         let target = job.peer.filter(is_master).ok_or("The target is no master any more")?;
@@ -128,7 +129,8 @@ impl NodeState {
     /// - **Source**: none, Valkey and Redis 8 pause all writes, for a limited time
     /// - **Switches**: `hands_over`
     /// - **Worlds**: `handover-clients`, `handover-new-epoch`
-    /// - **Seeded faults**: `FreezesNothing` (S6)
+    /// - **Seeded faults**: `FreezesNothing` (S6), `FreezesFirstSlotOnly` (prove),
+    ///   `ServesFrozenSlot` (prove), `ReadsFrozenSlot` (prove)
     fn freeze(&mut self, job: &Job) -> Result<(), String> {
         if self.successor().is_some() {
             return Err(BEING_REPLACED.into());

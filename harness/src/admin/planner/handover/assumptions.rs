@@ -21,9 +21,9 @@ const VERSION: &str = "2";
 const PROVED: [&str; 5] = [
     "each job has one outcome",
     "the two shards never both accept writes",
-    "the slots move only after the source has frozen them, and each node of the target's shard has saved its record of the job",
-    "apart from full synchronisations, the keys from before the job are always in the data files of one of the two shards, if both have files",
-    "no old copy comes back from the files of the source's shard, provided that a node deletes it before it forgets the job",
+    "if the slots move, each write that the exporting master has acknowledged has reached each node of the target's shard that the job names",
+    "no master of the source's shard answers a read once the target's shard has taken the slots",
+    "the keys from before the job are always in the data files of one of the two shards, if all their nodes have files",
 ];
 
 const NOT_CHECKABLE: [&str; 8] = [
@@ -33,7 +33,7 @@ const NOT_CHECKABLE: [&str; 8] = [
     "a replica that joins later knows the slots of its master before it is elected",
     "no heartbeat from before a move arrives so late that its epoch does not reveal it as stale",
     "no claim with a greater epoch is under way from a node that has owned these slots before",
-    "the node does what was proved, and passes each write on: no theorem follows a write, its core is checked within bounds, and its files and streams are only tested",
+    "the node does what was proved: its core is checked within bounds, and its files, streams and full copies are only tested",
     "what was checked still holds when each job begins",
 ];
 

@@ -1,7 +1,7 @@
-//! The map from a real node to `ballots.spec`.
+//! The map from a real node to the view `ballots` of `job.spec`.
 
-use super::Seen;
 use super::explain::Question;
+use super::{Seen, majority_for};
 use crate::check::spec::finite::{Bits, Finite};
 use crate::check::spec::part::BALLOTS;
 use crate::migration::{Call, Handover, Lead, MAX_VOTERS, Outcome};
@@ -93,7 +93,11 @@ impl Seen<'_> {
             bits
         };
         let (before, after) = (picture(self.before.saved, known), picture(self.after.saved, asserted));
-        let must = self.offer(self.terms.job).map(|_| "offer").into_iter().collect();
+        let counted = asserted.iter().filter_map(|fact| match fact {
+            Fact::Chosen(outcome) => Some(majority_for(*outcome)),
+            _ => None,
+        });
+        let must = self.offer(self.terms.job).map(|_| "offer").into_iter().chain(counted).collect();
         let question = Question { me: self.me, before, after, may: Vec::new(), must };
         let element = |sort, at: usize| match sort {
             0 => self.node_name(at),

@@ -153,6 +153,9 @@ impl Question {
             }
             (Some(bit), _) => format!("{me} relies on `{}`, which it cannot know.", atom(bit)),
             (_, Some(event)) => format!("{me} does what no action allows: `{event}`."),
+            _ if news().is_empty() && self.must.is_empty() => {
+                format!("No actions lead {me} to its new state.")
+            }
             _ if news().is_empty() => {
                 format!("No actions lead {me} to its new state with the events [{}].", self.must.join(", "))
             }

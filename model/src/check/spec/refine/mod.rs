@@ -3,11 +3,17 @@
 //! A node is mapped to its `state` relations, which are read from its *disk* if they must survive a
 //! crash. What it has in memory, receives and sends is mapped to facts. The step refines the
 //! specification if actions of that node lead from its state and known facts to its new state, and
-//! establish all that it remembers or sends. No guard stands here: they are those of the `*.spec` files.
+//! establish all that it remembers or sends. No guard stands here: they are those of `job.spec`.
+//!
+//! The votes of a step are explained in the view `ballots`, and the rest in a second view. Events tie
+//! the two together. Epochs are numbers, which `check_epochs` compares.
 
 mod ballots;
+mod clients;
 mod explain;
 mod shards;
+#[cfg(test)]
+mod tests;
 
 pub(super) use shards::History;
 
@@ -16,7 +22,9 @@ use std::collections::BTreeSet;
 use crate::config::Config;
 use crate::effect::Effect;
 use crate::input::Input;
-use crate::migration::{Call, Handover, Job, JobCommand, JobEffect, JobInput, JobName, Stage, Terms};
+use crate::migration::{
+    Call, Handover, Job, JobCommand, JobEffect, JobInput, JobName, Outcome, Stage, Terms,
+};
 use crate::protocol::own_rule::deleted_slots;
 use crate::state::NodeState;
 use crate::types::id::{Epoch, NodeId};
@@ -207,6 +215,15 @@ impl<'a> Seen<'a> {
         let record = self.step.after.record(job)?;
         record.outcome.or(record.accepted())?.epoch()
     }
+}
+
+fn happening<const N: usize>(events: [(&'static str, bool); N]) -> Vec<&'static str> {
+    events.into_iter().filter_map(|(event, happens)| happens.then_some(event)).collect()
+}
+
+/// Returns the event of a leader that has counted a majority for this outcome.
+fn majority_for(outcome: Outcome) -> &'static str {
+    if outcome == Outcome::Stayed { "majority_to_stay" } else { "majority_to_move" }
 }
 
 /// Names a voter: the source S, the target T, their replicas R and Q, or a witness W.

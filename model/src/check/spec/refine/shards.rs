@@ -1,13 +1,14 @@
-//! The map from a real node to `shards.spec`.
+//! The map from a real node to all of `job.spec` but its ballots.
 
 use super::explain::Question;
-use super::{Cause, Moment, Seen};
+use super::{Cause, Moment, Seen, happening, majority_for};
 use crate::check::spec::finite::{Bits, Finite};
-use crate::check::spec::part::SHARDS;
+use crate::check::spec::part::NODES;
 use crate::migration::{
-    Call, End, Handover, JobEffect, JobInput, Lead, Message, Notice, Outcome, Role, Stage, Wait,
+    Call, End, Handover, Job, JobEffect, JobInput, Lead, Message, Notice, Outcome, Role, Stage, Wait,
 };
 use crate::state::{NodeState, Peer};
+use crate::types::slot::SlotSet;
 
 /// What a node has known, although a crash or the end of its record may have made it forget.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -40,19 +41,20 @@ struct Picture<'a> {
 impl Seen<'_> {
     /// Returns the new history and the actions, or `None` if the input is impossible.
     pub(super) fn check_shards(&self, chosen: Option<Outcome>) -> Result<Option<(History, u64)>, String> {
-        let finite = &Finite::new(&SHARDS.spec, &[self.terms.voters().count()], &[("T", self.target())]);
+        let finite = &Finite::new(&NODES, &[self.terms.voters().count()], &[("T", self.target())]);
         let history = self.history.unwrap_or_default();
         let [mut before, mut after] =
             [self.before, self.after].map(|moment| Picture::of(self, finite, moment));
-        before.history(history, chosen);
+        before.history(history);
         before.input();
         after.outputs();
-        let is_forgotten = self.before.saved.is_some() && self.after.saved.is_none();
-        let past = history.past || is_forgotten && self.before.saved.is_some_and(|it| it.side.is_some());
-        after.fact("over", is_forgotten);
+        let past = history.past || self.forgets() && self.before.saved.is_some_and(|it| it.side.is_some());
         after.of_node("past", self.me, past);
 
-        let (me, may, must) = (self.me, self.optional_events(), self.events());
+        let me = self.me;
+        let mut may = self.optional_events();
+        may.extend(chosen.map(majority_for));
+        let must = self.events();
         let question = Question { me, before: before.bits, after: after.bits, may, must };
         let answer = question.answer(finite);
         if self.history.is_some() && !answer.is_possible {
@@ -89,7 +91,14 @@ impl Seen<'_> {
         let has_moved = before.record.is_some_and(|it| it.moved_at().is_some());
         let has_old_copy =
             self.side() == Some(Role::Source) && has_moved && after.has_keys && self.history.is_some();
-        chosen([
+        let is_snapshot = |effect: &JobEffect| match effect {
+            JobEffect::SendSnapshot { job, slots } => *job == name && self.are_all_slots(slots),
+            _ => false,
+        };
+        happening([
+            ("snapshot", self.step.job_effects.iter().any(is_snapshot)),
+            ("promotion", !before.memory.is_master() && after.memory.is_master()),
+            ("demotion", before.memory.is_master() && !after.memory.is_master()),
             (
                 "import",
                 brings_data
@@ -110,10 +119,15 @@ impl Seen<'_> {
     /// Returns what the step has done that an action must allow.
     fn events(&self) -> Vec<&'static str> {
         let is_restart = matches!(self.step.cause, Cause::Restart);
-        chosen([
+        let node = self.before.memory;
+        let loads =
+            matches!(self.step.cause, Cause::Job(JobInput::Loaded(_))) && node.started && !node.is_master();
+        happening([
             ("restart", is_restart),
+            ("loaded", loads && self.side().is_some()),
+            ("votes_lost", self.forgets()),
             ("offer", self.offer(self.terms.job).is_some()),
-            ("delete", self.deletes_keys()),
+            ("delete", self.deletes_keys() || self.goes_on_without_keys()),
             ("new_epoch", self.side() == Some(Role::Source) && !is_restart && self.claims_at_new_epoch()),
         ])
     }
@@ -121,34 +135,40 @@ impl Seen<'_> {
     /// Returns what the node does for others until its next step.
     fn services(&self) -> Vec<&'static str> {
         let node = self.after.memory;
-        let serves = || {
-            let routes = node.route_table(self.step.config);
-            self.terms.slots.iter().any(|slot| node.myself().slots.contains(slot) && !routes.holds(slot))
-        };
-        chosen([
-            ("write", self.side() == Some(Role::Source) && self.claims(node) && serves()),
-            (
-                "full_copy",
-                node.is_master() && (node.gives_full_copies() || node.may_feed(self.step.config, None, true)),
-            ),
-        ])
+        let mut events = self.served_requests();
+        if node.is_master() && (node.gives_full_copies() || node.may_feed(self.step.config, None, true)) {
+            events.push("full_copy");
+        }
+        events
     }
 
-    /// Checks the numbers that `claims.spec` assumes of a move: its epoch is above all of the source.
+    fn forgets(&self) -> bool {
+        self.before.saved.is_some() && self.after.saved.is_none()
+    }
+
+    fn are_all_slots(&self, slots: &SlotSet) -> bool {
+        slots.iter().eq(self.terms.slots.iter())
+    }
+
+    /// Checks the conditions of `freeze` and `offer` about epochs, and that a node keeps the epochs
+    /// that it `knows` until then.
     fn check_epochs(&self) -> Result<(), String> {
         let (known, current) = (self.before.memory.max_epoch(), self.after.memory.current_epoch);
         let tells_less = |it: &JobEffect| matches!(it, JobEffect::Send { message: Message::Frozen { epoch, .. }, .. } if *epoch < known);
         let is_told_more = matches!(self.step.cause, Cause::Job(JobInput::Received { job, message: Message::Frozen { epoch, .. } })
             if *job == self.terms.job && *epoch > current && self.after.job.is_some_and(|it| it.stage == Stage::Securing));
         let is_too_low = self.offer(self.terms.job).is_some_and(|epoch| epoch <= known || current < epoch);
-        match self.step.job_effects.iter().any(tells_less) || is_told_more || is_too_low {
+        let [old, new] = [self.before.memory, self.after.memory];
+        let goes_back = self.after.job.is_some_and(Job::may_give_up)
+            && (current < old.current_epoch || new.myself().config_epoch < old.myself().config_epoch);
+        match self.step.job_effects.iter().any(tells_less) || goes_back || is_told_more || is_too_low {
             true => Err("The epoch of the move is not above each epoch that source and target know.".into()),
             false => Ok(()),
         }
     }
 
     /// The shard of the node, unless it is a witness or another job may concern the slots.
-    fn side(&self) -> Option<Role> {
+    pub(super) fn side(&self) -> Option<Role> {
         let is_open = self.before.record.into_iter().chain(self.after.record).any(Handover::is_open);
         let side = if self.me < self.target() { Role::Source } else { Role::Target };
         (self.me < self.terms.members().count()
@@ -202,15 +222,18 @@ impl Seen<'_> {
             && !(is_early && matches!(self.step.cause, Cause::Bus(_)) || self.has_second_copy(self.before))
     }
 
+    /// Whether source or target loses keys for any reason, and keeps a job that it could give up.
+    fn goes_on_without_keys(&self) -> bool {
+        self.after.job.is_some_and(Job::may_give_up)
+            && (matches!(self.step.cause, Cause::Job(JobInput::Flushed))
+                || self.step.deleted().any(|slot| self.terms.slots.contains(slot)))
+    }
+
     fn has_second_copy(&self, moment: Moment<'_>) -> bool {
         moment.memory.jobs().iter().any(|it| {
             it.role != Role::Source && it.name != self.terms.job && it.name == self.terms.job.of_second_copy()
         })
     }
-}
-
-fn chosen<const N: usize>(events: [(&'static str, bool); N]) -> Vec<&'static str> {
-    events.into_iter().filter_map(|(event, happens)| happens.then_some(event)).collect()
 }
 
 impl<'a> Picture<'a> {
@@ -237,6 +260,11 @@ impl<'a> Picture<'a> {
             ("doubt", saved.is_some_and(|it| it.outcome.is_none())),
             ("open", saved.is_some_and(|it| !it.is_applied)),
             ("owns", seen.side() == Some(Role::Source) && terms.slots.iter().any(is_at_source)),
+            ("master", moment.memory.is_master()),
+            (
+                "forwards",
+                moment.job.is_some_and(|job| job.forwards_writes() && seen.are_all_slots(&job.slots)),
+            ),
             ("early", !is_late && moment.job.is_some_and(|job| job.role != Role::Tracking)),
             ("imports", terms.target.contains(&moment.memory.me()) && (moment.job.is_some() || has_import())),
             ("stored", matches!(stage, Some(Stage::Confirming | Stage::Deciding | Stage::Saved))),
@@ -286,7 +314,7 @@ impl<'a> Picture<'a> {
     }
 
     /// Adds what the node knows from its disk and from earlier steps.
-    fn history(&mut self, history: History, chosen: Option<Outcome>) {
+    fn history(&mut self, history: History) {
         let Seen { before, me, .. } = *self.seen;
         if let Some(saved) = before.saved.filter(|_| self.seen.history.is_some()) {
             self.record(saved, None);
@@ -297,10 +325,6 @@ impl<'a> Picture<'a> {
             self.fact(name, holds);
         }
         self.of_node("past", me, past);
-        self.fact(
-            if chosen == Some(Outcome::Stayed) { "chose_stay" } else { "chose_move" },
-            chosen.is_some(),
-        );
     }
 
     fn input(&mut self) {

@@ -22,8 +22,11 @@ pub(super) const W: usize = 4;
 /// The master of each node's shard.
 pub(super) const MASTERS: [usize; 7] = [S, S, T, T, W, S, T];
 
-/// The slot that moves.
+/// The first slot that moves. In shapes, courses and inputs it stands for both.
 pub(super) const SLOT: Slot = Slot::new(1);
+/// The slots of the job. They are not adjacent, and each input names both or neither.
+pub(super) const MOVING_SLOTS: [Slot; 2] = [SLOT, Slot::new(4)];
+const SLOT_COUNT: u16 = 5;
 /// The distance between the epochs of other nodes. The explored node takes those in between.
 pub(super) const EPOCH_STEP: u64 = 10;
 /// The epoch of the move. Each disturbance may take one below it.
@@ -38,15 +41,18 @@ pub(super) struct Shape {
     /// The digit of each name. A target with a smaller name than its source waits for an export of its own.
     names: &'static [u8; 7],
     replicas_migrate: bool,
+    /// Whether one disturbance of each run is that the explored node marks a peer PFAIL.
+    pub(super) has_suspect: bool,
 }
 
-pub(super) static SHAPES: [Shape; 4] = [
+pub(super) static SHAPES: [Shape; 5] = [
     Shape {
         words: "one replica each",
         nodes: &[S, R, T, Q, W],
         owners: [S, S, T, W],
         names: b"2301456",
         replicas_migrate: true,
+        has_suspect: false,
     },
     Shape {
         words: "two replicas each, the last slot",
@@ -54,6 +60,7 @@ pub(super) static SHAPES: [Shape; 4] = [
         owners: [W, S, T, W],
         names: b"2143056",
         replicas_migrate: true,
+        has_suspect: false,
     },
     Shape {
         words: "no replicas, an empty target",
@@ -61,6 +68,7 @@ pub(super) static SHAPES: [Shape; 4] = [
         owners: [S, S, W, W],
         names: b"0123456",
         replicas_migrate: false,
+        has_suspect: false,
     },
     Shape {
         words: "an empty target with a replica",
@@ -68,12 +76,21 @@ pub(super) static SHAPES: [Shape; 4] = [
         owners: [S, S, W, W],
         names: b"0132456",
         replicas_migrate: true,
+        has_suspect: false,
+    },
+    Shape {
+        words: "a suspected peer, one replica each",
+        nodes: &[S, R, T, Q, W],
+        owners: [S, S, T, W],
+        names: b"2301456",
+        replicas_migrate: true,
+        has_suspect: true,
     },
 ];
 
 pub(super) struct Cluster {
     pub(super) me: usize,
-    shape: &'static Shape,
+    pub(super) shape: &'static Shape,
     ids: [NodeId; 7],
     pub(super) config: Config,
     pub(super) terms: Terms,
@@ -83,10 +100,14 @@ pub(super) struct Cluster {
     pub(super) rule: Option<Box<Attached>>,
 }
 
+/// Returns these slots. The second moving slot comes with the first.
 pub(super) fn slots(numbers: &[u16]) -> SlotSet {
-    let mut set = SlotSet::new(4);
+    let mut set = SlotSet::new(SLOT_COUNT);
     for number in numbers {
         set.insert(Slot::new(*number));
+    }
+    if set.contains(SLOT) {
+        set.insert(MOVING_SLOTS[1]);
     }
     set
 }
@@ -94,7 +115,8 @@ pub(super) fn slots(numbers: &[u16]) -> SlotSet {
 impl Cluster {
     pub(super) fn new(RoleSearch { node: me, shape, .. }: RoleSearch, mutation: Option<Mutation>) -> Self {
         let (rules, allow_replica_migration) = (Rules::hardened(), shape.replicas_migrate);
-        let config = Config { slots: 4, rules, mutation, allow_replica_migration, ..Config::default() };
+        let config =
+            Config { slots: SLOT_COUNT, rules, mutation, allow_replica_migration, ..Config::default() };
         let ids = shape.names.map(|digit| NodeId::parse(&[digit; 40]).expect("forty digits"));
         let [source, target, witnesses] = [S, T, W].map(|master| {
             shape.nodes.iter().filter(|it| MASTERS[**it] == master).map(|it| ids[*it]).collect()
@@ -134,8 +156,8 @@ impl Cluster {
         let line = |node: usize| {
             let (master, myself) = (MASTERS[node], if node == me { "myself," } else { "" });
             let role = if master == node { "master -".into() } else { format!("slave {}", self.id(master)) };
-            let slots: String =
-                (0..4).filter(|slot| self.owners()[*slot] == node).map(|slot| format!(" {slot}")).collect();
+            let owned: Vec<u16> = (0..4).filter(|slot| self.owners()[usize::from(*slot)] == node).collect();
+            let slots: String = slots(&owned).iter().map(|slot| format!(" {slot}")).collect();
             format!(
                 "{} 10.0.0.{node}:7000@17000 {myself}{role} 0 0 {} connected{slots}\n",
                 self.id(node),

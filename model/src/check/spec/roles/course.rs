@@ -37,6 +37,8 @@ pub(super) enum Local {
     ManualFailover,
     Vote,
     Failure(usize),
+    /// It marks this peer PFAIL.
+    Suspicion(usize),
     /// Heartbeats of the nodes of this master's shard while they are replicas.
     Replicas(usize),
     /// The slots of its master, in the stream.
@@ -116,6 +118,9 @@ pub(super) fn courses(cluster: &Cluster, depth: usize) -> Vec<Course> {
             starts.push(course);
         }
     }
+    if cluster.shape.has_suspect && depth > 0 {
+        starts.retain(|course| course.locals.iter().any(|it| matches!(it, Local::Suspicion(_))));
+    }
     let mut all: Vec<Course> = starts.into_iter().flat_map(|course| first.go_on(course, depth)).collect();
     all.sort_by_key(|course| course.words.len());
     all
@@ -134,6 +139,7 @@ fn locals(cluster: &Cluster) -> Vec<Local> {
     }
     all.extend((cluster.me == MASTERS[cluster.me]).then_some(OtherJob));
     all.extend(cluster.others().map(Failure));
+    all.extend(cluster.others().filter(|_| cluster.shape.has_suspect).map(Local::Suspicion));
     all
 }
 
@@ -307,6 +313,7 @@ impl Event {
         let what = match self {
             Self::Promotion(node) => format!("{} is promoted", NAMES[node]),
             Self::NewEpoch(node) => format!("{} takes a new epoch", NAMES[node]),
+            Self::Move(MOVING, node) => format!("the slots of the job go to {}", NAMES[node]),
             Self::Move(slot, node) => format!("slot {slot} goes to {}", NAMES[node]),
         };
         let when = match phase {
@@ -330,6 +337,7 @@ impl Local {
             Self::ManualFailover | Self::Takeover => "a manual failover",
             Self::Vote => "a request for its vote",
             Self::Failure(node) => return format!("a failure of {}", NAMES[node]),
+            Self::Suspicion(node) => return format!("a suspicion of {}", NAMES[node]),
             Self::Replicas(master) => {
                 return format!("heartbeats of replicas in the shard of {}", NAMES[master]);
             }

@@ -1,7 +1,7 @@
 //! What a node must do in each state. The specification only says what it may do, and assumes the
 //! shards as given.
 
-use super::cluster::{MASTERS, S, SLOT, T, W};
+use super::cluster::{EPOCH, MASTERS, MOVING_SLOTS, S, SLOT, T, W};
 use super::letter::Now;
 use crate::migration::{Handover, JobInput};
 
@@ -19,7 +19,10 @@ impl Now<'_> {
         let has_left = self.has_left();
         let has_acted = node.is_master() && !is_open && (history.past || self.record().is_some());
         let is_final = has_acted && !history.is_superseded;
-        let holds = || node.route_table(&cluster.config).holds(SLOT);
+        let held = || {
+            let routes = node.route_table(&cluster.config);
+            MOVING_SLOTS.map(|slot| routes.holds(slot))
+        };
         let feeds_others = || {
             node.may_feed(&cluster.config, Some(id(W)), false)
                 || shard().any(|it| Some(it) != master && node.may_feed(&cluster.config, Some(it), true))
@@ -31,6 +34,10 @@ impl Now<'_> {
             (
                 self.record().is_some_and(|it| it.lead.is_some() && miscounts(it)),
                 "It waits for more than a majority.",
+            ),
+            (
+                self.record().and_then(Handover::moved_at).is_some_and(|epoch| epoch.0 != EPOCH),
+                "It records the move at another epoch than the one that was decided.",
             ),
             (self.waits_in_silence(), "The outcome is overdue, and it asks no voter."),
             (
@@ -57,9 +64,9 @@ impl Now<'_> {
                 is_open && has_left && self.is_of(S) && !history.is_superseded && !node.outdated,
                 "It takes its old keys for data of its new shard.",
             ),
-            (has_acted && holds(), "It holds the slot although the job is over."),
+            (has_acted && held().contains(&true), "It holds the slot although the job is over."),
             (
-                self.is_of(T) && is_open && node.is_master() && !holds(),
+                self.is_of(T) && is_open && node.is_master() && held().contains(&false),
                 "It sends clients back to a source that may have given the slot up.",
             ),
             (
@@ -67,7 +74,7 @@ impl Now<'_> {
                     && !is_replaced
                     && self.is_of(T)
                     && history.moves
-                    && !node.myself().slots.contains(SLOT),
+                    && !MOVING_SLOTS.iter().all(|slot| node.myself().slots.contains(*slot)),
                 "The slot has moved to its shard, and it does not serve the slot.",
             ),
             (

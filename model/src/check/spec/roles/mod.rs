@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 
 use self::cluster::{Cluster, S, SHAPES, Shape, T, W};
 use super::Broken;
-use super::part::{BALLOTS, SHARDS};
+use super::part::{BALLOTS, NODES};
 use crate::mutation::Mutation;
 use crate::protocol::own_rule::{OwnRule, within_specification};
 use crate::state::own_rule::Attached;
@@ -45,7 +45,7 @@ pub struct RoleReport {
 
 impl RoleSearch {
     /// Says where each search ends, beside its number of disturbances.
-    pub const BOUNDS: &str = "one moving slot; one ballot of each other node; one promotion; two own ballots or elections, \
+    pub const BOUNDS: &str = "two slots, which always move together; one ballot of each other node; one promotion; two own ballots or elections, \
         and one beside another disturbance; \
         a disk that is full for one step at a time; any number of power failures";
 
@@ -56,7 +56,8 @@ impl RoleSearch {
     pub fn all() -> Vec<Self> {
         let of_shape = |shape: &'static Shape| {
             // A witness does not count voters.
-            let roles = shape.nodes.iter().filter(|node| **node < W || **node == W && shape.nodes.len() == 5);
+            let has_witness = shape.nodes.len() == 5 && !shape.has_suspect;
+            let roles = shape.nodes.iter().filter(move |node| **node < W || **node == W && has_witness);
             roles.map(move |&node| Self { node, shape, disturbances: 1 })
         };
         SHAPES.iter().flat_map(of_shape).collect()
@@ -118,10 +119,12 @@ impl RoleSearch {
 }
 
 fn action_names(bits: [u64; 2]) -> BTreeSet<String> {
-    let names = [&*BALLOTS, &*SHARDS].into_iter().zip(bits).flat_map(|(part, bits)| {
-        let taken =
-            part.spec.actions.iter().enumerate().filter(move |(at, it)| it.is_of_node && bits >> at & 1 == 1);
-        taken.map(move |(_, action)| format!("{}.{}", part.name(), action.name))
-    });
+    let names = [("ballots", &BALLOTS.spec), ("shards", &*NODES)].into_iter().zip(bits).flat_map(
+        |((view, spec), bits)| {
+            let taken =
+                spec.actions.iter().enumerate().filter(move |(at, it)| it.is_of_node && bits >> at & 1 == 1);
+            taken.map(move |(_, action)| format!("{view}.{}", action.name))
+        },
+    );
     names.collect()
 }

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use super::cluster::{Cluster, MASTERS, S, SLOT, T};
+use super::cluster::{Cluster, MASTERS, MOVING_SLOTS, S, SLOT, T};
 use super::letter::{Files, Given, Letter, Now};
 use crate::check::spec::Map;
 use crate::check::spec::refine::{Cause, History, RealStep, Seen};
@@ -40,11 +40,11 @@ struct Keys(bool);
 
 impl Keyspace for Keys {
     fn keys_in_slot(&self, slot: Slot) -> u64 {
-        (self.0 && slot == SLOT).into()
+        (self.0 && MOVING_SLOTS.contains(&slot)).into()
     }
 
     fn total_keys(&self) -> u64 {
-        self.0.into()
+        u64::from(self.0) * MOVING_SLOTS.len() as u64
     }
 }
 
@@ -166,7 +166,8 @@ impl<'a> Steps<'a> {
         };
         let is_importing =
             MASTERS[cluster.me] == T && after.jobs().iter().any(|job| job.slots.contains(SLOT));
-        let has_keys = (from.has_keys || is_importing) && step.deleted().all(|slot| slot != SLOT);
+        let is_emptied = MOVING_SLOTS.iter().all(|slot| step.deleted().any(|it| it == *slot));
+        let has_keys = (from.has_keys || is_importing) && !is_emptied;
         let disks = [from.disk, disk].map(|it| &*self.nodes[it as usize].0);
         let seen = Seen::new(step, &cluster.terms, disks, [from.has_keys, has_keys], Some(from.history));
         let Some(allowed) = seen.check()? else { return Ok(None) };

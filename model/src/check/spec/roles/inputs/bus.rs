@@ -1,7 +1,7 @@
 //! The inputs of `step`.
 
 use super::Alphabet;
-use crate::check::spec::roles::cluster::{EPOCH, MASTERS, NAMES, S, SLOT, T, W, slots};
+use crate::check::spec::roles::cluster::{EPOCH, MASTERS, MOVING_SLOTS, NAMES, S, SLOT, T, W, slots};
 use crate::check::spec::roles::course::{Claim, Moment, Phase, Way};
 use crate::check::spec::roles::letter::{Given, Letter, Now};
 use crate::input::{Dice, Input, Link, Receipt, Timer};
@@ -50,7 +50,9 @@ impl Now<'_> {
 impl Alphabet<'_> {
     pub(super) fn claim(&mut self, claim: &Claim, moment: Moment) {
         let (cluster, epoch, claimed) = (self.cluster, Epoch(claim.epoch), slots(&claim.slots));
-        let (name, what) = (NAMES[claim.master], format!("the slots {:?} at epoch {epoch}", claim.slots));
+        let name = NAMES[claim.master];
+        let numbers: Vec<u16> = claimed.iter().map(u16::from).collect();
+        let what = format!("the slots {numbers:?} at epoch {epoch}");
         let letter = match claim.way {
             Way::Heartbeat => {
                 let master = (claim.master != claim.node).then(|| cluster.id(claim.master));
@@ -141,10 +143,15 @@ impl Alphabet<'_> {
         self.timers([Timer::ReplicaMigration, Timer::RejoinDelay]);
     }
 
+    pub(super) fn suspicion(&mut self, node: usize) {
+        let overdue = Input::Timer(Timer::PongOverdue(self.cluster.id(node)));
+        self.add(&format!("{} does not answer, and is marked PFAIL", NAMES[node]), Given::Bus(overdue));
+    }
+
     pub(super) fn strays_of_bus(&mut self) {
         let (cluster, dice) = (self.cluster, Dice::Least);
-        let list = SlotList { slots: vec![SLOT], then: None };
-        let set = |action| Command::SetSlot { slots: vec![SLOT], action };
+        let list = SlotList { slots: MOVING_SLOTS.into(), then: None };
+        let set = |action| Command::SetSlot { slots: MOVING_SLOTS.into(), action };
         let mut refused = vec![Command::AddSlots(list.clone()), Command::DelSlots(list), Command::FlushSlots];
         refused.extend([Command::Reset { hard: false }, Command::Reset { hard: true }, set(SetSlot::Stable)]);
         for node in cluster.nodes() {

@@ -193,7 +193,11 @@ impl Alphabet<'_> {
         )
     }
 
+    /// Adds a notice for a master, which must ignore it. Returns the one for a replica.
     fn notice(&mut self, words: &str, notice: Notice) -> &mut Letter {
+        let late = JobInput::FromMaster(notice.clone());
+        self.job(&format!("it is a master, and an old stream brings {words}"), late)
+            .only(|now| now.node.is_master());
         self.job(&format!("its master's stream brings {words}"), JobInput::FromMaster(notice))
             .only(|now| now.reads_stream() && !now.has_left())
     }

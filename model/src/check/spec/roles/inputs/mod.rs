@@ -61,6 +61,7 @@ impl Alphabet<'_> {
             Local::BumpEpoch => self.bump_epoch(),
             Local::Vote => self.requests_for_votes(),
             Local::Failure(node) => self.failure(node),
+            Local::Suspicion(node) => self.suspicion(node),
             Local::Strays => {
                 self.strays_of_jobs();
                 self.strays_of_bus();

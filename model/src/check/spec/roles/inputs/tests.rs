@@ -35,9 +35,9 @@ fn the_searches_have_each_kind_of_input() {
     // A restart has the start and its delay. The others concern only addresses and channels.
     assert_eq!(missing::<Input>(inputs, "Bus("), "Start Reconfigured Publish");
     assert_eq!(missing::<Body>(inputs, "body: "), "Publish Module");
-    // A FAIL message stands for the detection of failures, and the node votes in one election.
+    // A FAIL message stands for failure reports, and the node votes in one election.
     assert_eq!(
         missing::<Timer>(inputs, "Timer("),
-        "PongOverdue HandshakeExpires ReportExpires BlacklistExpires StartupDelay VoteExpires"
+        "HandshakeExpires ReportExpires BlacklistExpires StartupDelay VoteExpires"
     );
 }
