@@ -10,7 +10,7 @@ from common import ROOT, Blocks, Failed, Programs, run, table
 
 MUTANTS_NOTICED_BY = {
     "roles": "the searches of the roles, without a disturbance",
-    "tests": "the tests of jobs in `model/tests/migration`",
+    "tests": "the tests of jobs and of routing in `model/tests`",
     "disturbed": "the searches of the roles, with one disturbance",
     "worlds": "eight small worlds",
     "SURVIVES": "nothing",
