@@ -192,7 +192,20 @@ fn the_search_of_a_role_finds_a_source_that_stops_forwarding_writes() {
         }
     });
     let broken = RoleSearch::all()[0].with_disturbances(0).run_with_rule(rule).expect_err("writes are lost");
-    assert!(broken.why.contains("forwards(S)"), "{broken}");
+    assert!(broken.why.contains("S makes `forwards(S)` false"), "{broken}");
+}
+
+#[test]
+fn the_search_of_a_role_refuses_a_source_whose_snapshot_it_has_not_seen() {
+    let rule = Rule(|node, _, input| {
+        node.built_in_job(input);
+        if let Some(job) = node.state().jobs().iter().find(|it| it.stage == Stage::WaitingToSnapshot).cloned()
+        {
+            node.built_in_job(JobInput::Proceed(job.name));
+        }
+    });
+    let broken = RoleSearch::all()[0].with_disturbances(0).run_with_rule(rule).expect_err("no step sends it");
+    assert!(broken.why.contains("before it was asked for its snapshot"), "{broken}");
 }
 
 #[test]

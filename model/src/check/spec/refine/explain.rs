@@ -147,12 +147,27 @@ impl Question {
                 .map(atom)
                 .collect::<Vec<_>>()
         };
-        let mut lines = vec![match (missed, unused) {
-            (Some(bit), _) if own.get(bit) => {
+        // Actions explain all of the step but this one change.
+        let is_extra = |bit: &usize| {
+            let compared = self.after.with(&own, |a, b| a | b);
+            let agrees =
+                |end: &Bits| compared.ones().all(|it| (end.get(it) == self.after.get(it)) != (it == *bit));
+            self.before.get(*bit) != self.after.get(*bit) && all.iter().any(|(end, ..)| agrees(end))
+        };
+        let extra = own.ones().find(is_extra).filter(|_| self.must.is_empty());
+        let mut lines = vec![match (missed, unused, extra) {
+            (Some(bit), ..) if own.get(bit) => {
                 format!("{me} makes `{}` {}, which no action allows.", atom(bit), self.after.get(bit))
             }
-            (Some(bit), _) => format!("{me} relies on `{}`, which it cannot know.", atom(bit)),
-            (_, Some(event)) => format!("{me} does what no action allows: `{event}`."),
+            (Some(bit), ..) => format!("{me} relies on `{}`, which it cannot know.", atom(bit)),
+            (.., Some(bit)) => {
+                format!(
+                    "{me} makes `{}` {}, which does not fit the rest of its step.",
+                    atom(bit),
+                    self.after.get(bit)
+                )
+            }
+            (_, Some(event), _) => format!("{me} does what no action allows: `{event}`."),
             _ if news().is_empty() && self.must.is_empty() => {
                 format!("No actions lead {me} to its new state.")
             }

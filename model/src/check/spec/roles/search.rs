@@ -11,7 +11,7 @@ use super::steps::{State, Steps};
 use super::{RoleReport, action_names};
 use crate::check::spec::finite::Bits;
 use crate::check::spec::{Broken, Map};
-use crate::migration::{MAX_VOTERS, Outcome};
+use crate::migration::{Job, MAX_VOTERS, Outcome};
 
 /// A course of a faulty node may have no end.
 const MOST_STATES: usize = 1_000_000;
@@ -63,6 +63,14 @@ pub(super) fn run(cluster: &Cluster, depth: usize) -> Result<RoleReport, Broken>
     let ((letters, of_courses), (steps, first)) = (letters(cluster, &courses), Steps::new(cluster));
     let mut search = Search { letters: &letters, steps, vertices: Vec::new(), positions: Map::default() };
     search.add(first).map_err(|why| Broken { steps: Vec::new(), why })?;
+    // No step has led to the first state, so no action has checked that a snapshot was sent.
+    if search.steps.now(first).job().is_some_and(Job::forwards_writes) {
+        return Err(search.broken(
+            0,
+            None,
+            "It forwards writes before it was asked for its snapshot.".into(),
+        ));
+    }
     for (at, (course, positions)) in courses.iter().zip(of_courses).enumerate() {
         search
             .explore(&search.scope(at + 1, course, &positions))
