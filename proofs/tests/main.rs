@@ -19,6 +19,7 @@ mod guarded;
 mod handover;
 mod hazards;
 mod hunt;
+mod ivy;
 mod key_slots;
 mod language;
 mod layers;
