@@ -108,6 +108,6 @@ fn known_losses_are_found_among_six_nodes(part: Part) {
         let is_asked =
             |name: &String| scenario.expect.contains_key(name) || questions.iter().any(|it| it.name == *name);
         assert!(found.as_ref().is_some_and(is_asked), "{}: {found:?}", scenario.name);
-        println!("{}: found after {} states", scenario.name, hunt.visited());
+        eprintln!("{}: found after {} states", scenario.name, hunt.visited());
     }
 }
