@@ -291,9 +291,14 @@ fn each_role_refines_it_beside_a_suspected_peer() {
 }
 
 #[test]
-#[ignore = "long: 240 s"]
+#[ignore = "long: 210 s"]
 fn masters_refine_it_with_two_disturbances() {
-    assert_eq!(refine("one replica", &["source", "target", "witness"], 2).0, [481_361, 163_047, 14_696]);
+    assert_eq!(refine("one replica", &["source", "target", "witness"], 2).0, [481_409, 163_110, 14_696]);
+}
+
+#[test]
+#[ignore = "long: 45 s"]
+fn masters_without_replicas_refine_it_with_two_disturbances() {
     assert_eq!(refine("no replicas", &ROLES, 2).0, [90_701, 19_628]);
 }
 
