@@ -15,6 +15,7 @@ mod language;
 mod parse;
 mod part;
 mod refine;
+mod released;
 mod roles;
 mod small;
 mod smt;

@@ -21,8 +21,8 @@ pub struct Part {
     cluster: &'static Cluster,
 }
 
-const SOURCE: &[&[usize]] = &[&[0], &[1], &[4]];
-const TARGET: &[&[usize]] = &[&[2], &[3]];
+pub(super) const SOURCE: &[&[usize]] = &[&[0], &[1], &[4]];
+pub(super) const TARGET: &[&[usize]] = &[&[2], &[3]];
 
 const FIVE_NODES: Cluster = Cluster {
     about: "two masters with a replica each, one more that joins",
@@ -130,7 +130,12 @@ impl Part {
         vec![BALLOTS.clone(), Self { name: "shards", ..JOB.clone() }, CLAIMS.clone(), KEYS.clone()]
     }
 
-    fn built_in(name: &'static str, text: &str, view: &'static View, cluster: &'static Cluster) -> Self {
+    pub(super) fn built_in(
+        name: &'static str,
+        text: &str,
+        view: &'static View,
+        cluster: &'static Cluster,
+    ) -> Self {
         let whole = parse(text).unwrap_or_else(|why| panic!("{name}, {why}"));
         let spec = view.of(&whole).unwrap_or_else(|why| panic!("{name}, {why}"));
         Self { name, text: text.into(), whole: whole.into(), spec: spec.into(), view, cluster }
@@ -149,7 +154,8 @@ impl Part {
         };
         let whole = parse(text)?;
         if frame(&whole) != frame(&self.whole) {
-            return Err("the sorts or the relations differ".into());
+            let released = super::released::part(self.name).filter(|old| frame(&old.whole) == frame(&whole));
+            return released.ok_or("the sorts or the relations differ")?.with_text(text);
         }
         Ok(Self { text: text.into(), spec: self.view.of(&whole)?.into(), whole: whole.into(), ..*self })
     }
