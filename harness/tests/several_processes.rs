@@ -44,7 +44,7 @@ fn results(output: &Output) -> (Option<i32>, Value) {
         match value {
             Value::Array(all) => all.iter_mut().for_each(strip),
             Value::Object(fields) => {
-                for name in ["seconds", "rss_bytes", "division", "complaint", "same_run_as"] {
+                for name in ["seconds", "rss_bytes", "division", "complaint", "detail", "same_run_as"] {
                     fields.remove(name);
                 }
                 fields.values_mut().for_each(strip);

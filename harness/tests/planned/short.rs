@@ -50,7 +50,7 @@ fn the_condition_of_a_verdict_stands_below_it_also_with_sixteen_masters() -> io:
         ],
     );
     says(&out, &["\nNot covered:\n  - a loss just before or after the command"]);
-    says(&out, &["the same shard\n  - a permanent failure of a master without a replica"]);
+    says(&out, &["in the shard\n  - a permanent failure of a master without a replica"]);
     says(&answer(&format!("{line} --verbose"))?, &[&both, "\nNot tried:\n    - "]);
     Ok(())
 }
