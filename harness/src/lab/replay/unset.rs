@@ -40,5 +40,6 @@ pub(super) fn blame_start(world: &World, path: &Path<World>, verdict: Verdict) -
         "the start cannot be set up, because the real {part}. So the run was not tried as written, and this \
          difference at step {step} does not refute it: {why}. Let a script of the world lead to that start"
     );
-    Verdict::Impossible { step: 0, why }
+    // The difference may have another cause, so the replay of a directory still fails.
+    Verdict::Differs { step: 0, why }
 }

@@ -75,7 +75,9 @@ impl<'a> Hunter<'a> {
             });
             for result in found {
                 self.open.remove(&result.name);
-                self.has_violation |= result.asks != Some(Asks::Reach) || !result.is_expected;
+                // An expected run must not end the search before a shorter one that is not expected.
+                self.has_violation |=
+                    !result.is_expected || result.asks != Some(Asks::Reach) && !self.forbids_a_run;
                 watch.violation(&result.name, result.steps.unwrap_or(0));
             }
             if self.has_violation && limits.first_violation {
