@@ -10,7 +10,7 @@ use crate::check::environment::methods::*;
 use crate::check::explore::Property;
 use crate::check::properties::{self as named, Cluster, Copy, KeyView, NodeStep, NodeView, Violation};
 use crate::check::questions::Asks;
-use crate::check::scenario::{PROPERTIES, ScriptStep};
+use crate::check::scenario::{PROPERTIES, ProcessCommand, ScriptStep};
 use crate::check::world::events::jobs::JobStep;
 use crate::check::world::events::links::{is_reply, source, target};
 use crate::check::world::events::replication::FeedStep;
@@ -252,7 +252,13 @@ impl World {
             written: s.keys[k].written,
             copies: s.keys[k].memory[..self.shape.nodes].iter().map(|l| copy(*l)).collect(),
         });
-        let dead = (0..self.shape.nodes).filter(|&i| s.nodes[i].life.stays_down());
+        // A script that hangs before its START must not be excused by its own STOP.
+        let awaits_start = |i: usize| {
+            let mut lines = self.scripts.iter().flat_map(|it| it.lines.iter().flatten());
+            s.nodes[i].life == Life::Stopped
+                && lines.any(|it| it.process_command() == Some((i, ProcessCommand::Start)))
+        };
+        let dead = (0..self.shape.nodes).filter(|&i| s.nodes[i].life.stays_down() && !awaits_start(i));
         let dead = dead.map(|i| facts[i].state.me()).collect();
         let forgotten = self.forgotten.clone();
         f(&Cluster { nodes, keys: keys.collect(), dead, forgotten })
