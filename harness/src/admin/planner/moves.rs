@@ -161,7 +161,8 @@ impl<'a> Moves<'a> {
         let (mut report, atomic) = self.choose_way(by_way, limits)?;
         // Reads come last, so that they take no time from the searches that permit a move.
         let way = Way { tool: self.tool, atomic, ..Way::default() };
-        report.reads = slots::check_reads(&self.cluster, self.moves, &way, limits.time);
+        let reads = slots::check_reads(&self.cluster, self.moves, &way, limits.time);
+        report.reads = reads.map(|reads| reads.beside(report.answer.without_faults));
         Ok((report, atomic))
     }
 

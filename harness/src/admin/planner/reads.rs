@@ -8,6 +8,7 @@ use slotproof_model::check::scenario::Evidence;
 
 use super::draft::GOAL;
 use super::trial::Trial;
+use super::tried::Harm;
 use crate::report::check::limits::Limits;
 use crate::report::check::{Method, Run, property_as_subject};
 
@@ -114,6 +115,17 @@ impl ReadCheck {
 }
 
 impl Reads {
+    /// Withdraws what holds for two shards alone if a larger world harms a key without a fault.
+    pub(super) fn beside(mut self, without_faults: Harm) -> Self {
+        for check in [&mut self.at_masters].into_iter().chain(&mut self.at_replicas) {
+            if check.outcome == ReadOutcome::Holds && without_faults > Harm::Untidy {
+                check.outcome = ReadOutcome::Unknown;
+                check.detail = Some(format!("in another world of this plan, {}", without_faults.sentence()));
+            }
+        }
+        self
+    }
+
     /// Returns both results in one sentence.
     pub(super) fn summary(&self) -> String {
         let masters = self.at_masters.in_words("are current", "CAN BE STALE");
@@ -132,5 +144,20 @@ impl Reads {
             lines.extend((1..).zip(&check.steps).map(|(n, step)| format!("    {n:>3}  {step}")));
         }
         lines
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reads_are_not_called_current_beside_a_lost_key() {
+        let at_masters =
+            ReadCheck { property: AT_MASTERS, outcome: ReadOutcome::Holds, detail: None, steps: Vec::new() };
+        let reads = Reads { at_masters, at_replicas: None };
+        let outcomes =
+            [Harm::Untidy, Harm::KeyLost].map(|harm| reads.clone().beside(harm).at_masters.outcome);
+        assert_eq!(outcomes, [ReadOutcome::Holds, ReadOutcome::Unknown]);
     }
 }

@@ -82,7 +82,9 @@ impl World {
 
         let results = self.judged(report, evidence, excused_writes);
         advice.extend(results.iter().filter(|it| it.lacks_election).map(|it| further_election(it, is_whole)));
-        let has_claim = results.iter().any(|it| it.is_listed && it.standing != Standing::Found);
+        let reads = self.read_results(report, evidence, excused_writes);
+        let has_claim = results.iter().any(|it| it.is_listed && it.standing != Standing::Found)
+            || reads.iter().any(|it| matches!(it.standing, Standing::NotFound(_)));
         let standing = |name: &str| (name.into(), Standing::of(report, name, evidence));
         let lacks_election = |name: &&str| {
             self.telling_counterexample(report, name)
@@ -99,7 +101,7 @@ impl World {
             evidence,
             sampled_by: scenario.sampled_by(),
             results,
-            reads: self.read_results(report, evidence, excused_writes),
+            reads,
             untried: if is_whole { differences(scenario, &untried) } else { Vec::new() },
             has_untried_part: untried.keys().any(|name| !scenario.untried.contains(name)),
             untried_parts: untried,

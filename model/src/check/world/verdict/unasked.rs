@@ -40,6 +40,11 @@ impl World {
             let detail = match (found, self.scenario.lacks_for_reads(name)) {
                 (Some(run), _) => Some(self.story(name, run).complaint),
                 (None, Some(missing)) => Some(format!("the world lacks {missing}")),
+                (None, None)
+                    if name == S22 && self.scenario.lasting_keys().len() < self.scenario.keys.len() =>
+                {
+                    Some("keys that clients can create, or that replication lag loses, do not count".into())
+                }
                 (None, None) if has_excused => Some("writes lost to replication lag do not count".into()),
                 (None, None) => (name == S21 && self.clients.is_empty()).then(|| NO_CLIENT.into()),
             };
