@@ -143,7 +143,7 @@ pub(super) fn in_short() -> io::Result<bool> {
     }
     say(match solver {
         Some(_) => {
-            "The two shards never both accept writes, and each write of the exporting master reaches the new owner."
+            "The two shards never both accept writes, and a slot moves only with each write of the exporting master."
         }
         None => "One of them says that the old and the new owner of a slot never both accept writes.",
     });
