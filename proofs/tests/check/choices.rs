@@ -88,7 +88,7 @@ fn a_stopped_node_stays_down_and_is_suspected() {
 #[test]
 fn a_script_that_hangs_before_its_start_leaves_a_slot_unserved() {
     for (script, is_violated) in [("'A: STOP'", false), ("'A: STOP', 'wait A.up', 'A: START'", true)] {
-        let text = shard_with(script, "").replace("S6", "L1");
+        let text = shard_with(script, "").replace("S6", "L1").replace(", unsaved_at = ['A']", "");
         let found = checked(Scenario::parse(&text).expect("a scenario"));
         assert_eq!(found.violation("L1").is_some(), is_violated, "{found}");
     }

@@ -188,10 +188,27 @@ impl World {
 
     /// Judges a state by a property.
     fn judge(&self, s: &Rest, name: &str, property: OfCluster) -> Violation {
-        let found = self.with_cluster(s, |all| of_each(all, name, property));
+        let found = self.with_cluster(s, |all| {
+            if name != "L1" || s.nodes.iter().all(|cell| cell.life != Life::Stopped) {
+                return of_each(all, name, property);
+            }
+            // A script that hangs before its START must not be excused by its own STOP.
+            let mut all = all.clone();
+            for node in (0..self.shape.nodes).filter(|&node| self.awaits_start(s, node)) {
+                let id = all.nodes[node].state.me();
+                all.dead.retain(|dead| *dead != id);
+            }
+            of_each(&all, name, property)
+        });
         let found =
             found.or_else(|| (self.shape.jobs && name == "L5").then(|| self.left_by_jobs(s)).flatten());
         found.map(|text| if name == "L4" && self.lacks_election(s) { text + OUT_OF_ELECTIONS } else { text })
+    }
+
+    fn awaits_start(&self, s: &Rest, node: usize) -> bool {
+        let mut lines = self.scripts.iter().flat_map(|it| it.lines.iter().flatten());
+        s.nodes[node].life == Life::Stopped
+            && lines.any(|it| it.process_command() == Some((node, ProcessCommand::Start)))
     }
 
     /// Says what is wrong with a step by a property of steps.
@@ -252,13 +269,7 @@ impl World {
             written: s.keys[k].written,
             copies: s.keys[k].memory[..self.shape.nodes].iter().map(|l| copy(*l)).collect(),
         });
-        // A script that hangs before its START must not be excused by its own STOP.
-        let awaits_start = |i: usize| {
-            let mut lines = self.scripts.iter().flat_map(|it| it.lines.iter().flatten());
-            s.nodes[i].life == Life::Stopped
-                && lines.any(|it| it.process_command() == Some((i, ProcessCommand::Start)))
-        };
-        let dead = (0..self.shape.nodes).filter(|&i| s.nodes[i].life.stays_down() && !awaits_start(i));
+        let dead = (0..self.shape.nodes).filter(|&i| s.nodes[i].life.stays_down());
         let dead = dead.map(|i| facts[i].state.me()).collect();
         let forgotten = self.forgotten.clone();
         f(&Cluster { nodes, keys: keys.collect(), dead, forgotten })
