@@ -14,6 +14,7 @@ mod back;
 mod circle;
 mod compare;
 mod confirm;
+mod databases;
 mod follow;
 mod gather;
 mod group;
@@ -130,6 +131,8 @@ pub struct Operator {
     left_to_gossip: BTreeSet<NodeId>,
     /// Masters whose replicas were still connected, but marked as failed. Each WAIT would take a second.
     with_failed_replicas: BTreeSet<NodeId>,
+    /// Whether each source can have other databases than 0.
+    has_databases: BTreeMap<NodeId, bool>,
     /// The route from each source to each target.
     routes: BTreeMap<(NodeId, NodeId), Route>,
     pub(crate) checked: Checked,
@@ -221,6 +224,7 @@ impl Operator {
             replicated: BTreeSet::new(),
             left_to_gossip: BTreeSet::new(),
             with_failed_replicas: BTreeSet::new(),
+            has_databases: BTreeMap::new(),
             routes: BTreeMap::new(),
             checked: Checked::default(),
             guard: guard::Guard::default(),

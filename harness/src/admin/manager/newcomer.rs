@@ -44,16 +44,16 @@ impl Newcomer {
         self.view.len() == 1 && self.me.slots.is_empty() && self.me.flags.any(Flags::MASTER)
     }
 
-    /// Whether it has no keys.
+    /// Whether it has no keys, in any database.
     pub(crate) fn is_empty(&mut self) -> io::Result<bool> {
-        Ok(self.peer.shown_keys()? == 0)
+        Ok(self.peer.shown_keys()? == 0 && self.peer.further_database()?.is_none())
     }
 
     /// Returns the error for a node that cannot join, because it is not empty.
     pub(crate) fn is_not_empty(&self, why: &str) -> io::Error {
         failed(format!(
             "[ERR] Node {} is not empty. Either the node already knows other nodes (check with CLUSTER NODES) or contains some key in \
-             database 0.{why}",
+             database 0 or another one.{why}",
             self.peer.address()
         ))
     }

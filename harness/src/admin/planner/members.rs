@@ -79,7 +79,7 @@ pub(super) fn add(survey: &mut Survey, wanted: &Add, limits: &Limits, way: Way) 
 
 /// Whether a node has keys, also ones that it hides because it does not own their slots.
 fn has_keys(node: &mut Peer) -> io::Result<bool> {
-    Ok(node.shown_keys()? > 0 || node.hidden_keys()? > 0)
+    Ok(node.shown_keys()? > 0 || node.hidden_keys()? > 0 || node.further_database()?.is_some())
 }
 
 /// Returns a world without faults, and one for each kind of fault. `copies` are the master of the

@@ -36,6 +36,10 @@ impl Operator {
                 continue;
             }
             next_stage = None;
+            // The first check leaves no slot open. After the second one, no key can be new at the source.
+            if matches!(stage, Stage::Importing | Stage::NodeAtTarget) {
+                self.refuse_further_databases(&first.from)?;
+            }
             if stage == Stage::Migrating {
                 self.close_journal(&first, observer)?;
             }

@@ -3,6 +3,7 @@
 use std::io;
 
 use super::peer::Peer;
+use crate::admin::observe::Reading;
 use crate::admin::resp::{Value, info_fields};
 
 /// The number of keys that SCAN looks at in one call.
@@ -16,6 +17,11 @@ impl Peer {
             info_fields(&text).filter_map(|(name, _)| name.strip_prefix("db")?.parse().ok()).collect();
         numbers.sort_unstable();
         Ok(numbers)
+    }
+
+    /// Returns the first database other than 0 that is known to have keys.
+    pub(crate) fn further_database(&mut self) -> io::Result<Option<u32>> {
+        Ok(Reading::take_sections(self, &["keyspace"])?.info.ok().and_then(|info| info.further_database()))
     }
 
     /// Returns the next keys of a SCAN, or `None` after its end. `cursor` is `None` at the beginning.
