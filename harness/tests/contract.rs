@@ -1,13 +1,14 @@
 //! What each command that changes a cluster promises: one run at a time, no last copy destroyed, and
 //! success only with an unbroken history.
 
+use std::ops::ControlFlow;
 use std::{fmt, io};
 
 use slotproof::admin::manager::{Console, PlanFirst, Progress, Rebalance, Way, is_doubt};
 use slotproof::admin::operate::{
     FixOptions, MigrationOptions, del_node, failover, fix_with, move_slots, rebalance,
 };
-use slotproof::admin::reshard::Access;
+use slotproof::admin::reshard::{Access, Move, MoveStep, Operator};
 use slotproof::admin::resp::Value;
 use slotproof::lab::cluster::{Cluster, Node, Program, wait_for};
 use slotproof::lab::tools::run;
@@ -162,8 +163,58 @@ fn the_replica_of_a_restarted_master_is_spared_and_can_take_over() -> io::Result
     refused(&["failover", &replica], "may have the only copy");
     refused(&["reshard", &entry, "--ranges", "0", "--to", &entry, "--no-plan"], "may have the only copy");
     assert_eq!(operate(&["fix", &entry], "")?.status.code(), Some(3));
+    let plan = run(&tool().to_string_lossy(), &["plan", "fix", &entry], "", LIMIT)?;
+    says(&plan, &["may hold the last copy of its 1 key"]);
+    assert_eq!(plan.status.code(), Some(1));
     done(&["failover", &replica, "--takeover"])?;
     wait_for("the master has the key again", || has_key(&cluster.nodes[0]))
+}
+
+fn write_to_database_1(node: &Node, key: &str) -> io::Result<()> {
+    let mut client = node.connect()?;
+    client.ask(&["SELECT", "1"])?;
+    client.ask(&["SET", key, "kept"]).map(drop)
+}
+
+#[test]
+#[ignore = "needs Valkey 9.1"]
+fn a_move_stops_when_a_client_begins_to_use_another_database() -> io::Result<()> {
+    // The write comes before the slot opens, or just before the source sends new keys to the target.
+    for (slot, moment) in [(0, MoveStep::NodeAtOthers), (1, MoveStep::Importing)] {
+        let cluster = Cluster::start(3, &valkey(), &["--cluster-databases", "2"], false)?;
+        cluster.form(3)?;
+        let (source, key) = (&cluster.nodes[0], key_of(1, 0));
+        let mut observer = |it: &Move, step| {
+            if (it.slot, &step) == (slot, &moment) {
+                write_to_database_1(source, &key).expect("the source serves the key");
+            }
+            ControlFlow::Continue(())
+        };
+        let mut operator = Operator::connect(&source.address(), &Access::default())?;
+        let to = cluster.nodes[1].id()?.parse().expect("a name");
+        operator.bring(&[0], None, to, &mut observer)?;
+        let error = operator.bring(&[1], None, to, &mut observer).unwrap_err().to_string();
+        assert!(error.contains("now has keys in database 1"), "{error}");
+        let mut client = source.connect()?;
+        client.ask(&["SELECT", "1"])?;
+        assert_eq!(client.ask(&["GET", &key])?.text().as_deref(), Some("kept"));
+        assert_eq!(operator.open_slots()?.len(), usize::from(slot));
+    }
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs Valkey 9.1"]
+fn a_node_with_keys_in_another_database_is_not_added() -> io::Result<()> {
+    let mut cluster = Cluster::start(3, &valkey(), &["--cluster-databases", "2"], false)?;
+    cluster.form(3)?;
+    let new = cluster.add(&valkey())?;
+    let (entry, new) = (cluster.nodes[0].address(), &cluster.nodes[new]);
+    new.ask("CLUSTER ADDSLOTSRANGE 0 16383")?;
+    wait_for("it takes a key", || Ok(write_to_database_1(new, "k").is_ok()))?;
+    new.ask("CLUSTER DELSLOTSRANGE 0 16383")?;
+    refused(&["add-node", &new.address(), &entry], "is not empty");
+    Ok(())
 }
 
 /// The servers keep the moved keys at a source that follows its target, until it has synchronised.

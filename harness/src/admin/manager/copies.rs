@@ -8,7 +8,9 @@ use std::time::Duration;
 use slotproof_model::NodeId;
 use slotproof_model::recipe::LastCopy;
 use slotproof_model::recipe::membership::{Consent, Danger, Step};
-use slotproof_model::recipe::sighting::{Sightings, awaits_first_copy, is_ahead_of_master, leader};
+use slotproof_model::recipe::sighting::{
+    Sightings, awaits_first_copy, is_ahead_of_master, last_copy, leader,
+};
 
 use super::{Health, Survey, failed, quote, within};
 
@@ -83,11 +85,17 @@ pub(crate) fn none_ahead(
             nodes[&id].holding.keys.map_or("an unknown number".into(), |n| n.to_string()),
         )
     });
+    let wait = "If the master has the right data, as after a clean restart from an append-only file, wait until \
+        the replica has synchronised";
+    let mut advice = [rescue(&replica), wait.into()];
+    // A takeover would lose the master's writes since its restart, so it is the second choice then.
+    if last_copy(*id, nodes) == Some(LastCopy::OtherHistory) {
+        advice.reverse();
+    }
     Err(failed(format!(
         "the replica {replica} may have the only copy of its {own} keys: its master {master} has {its} and another \
-         history, as after a restart. The replica deletes them when it synchronises, usually within seconds.\n{}\n\
-         If the master has the right data, wait until the replica has synchronised",
-        rescue(&replica)
+         history, as after a restart. The replica deletes them when it synchronises, usually within seconds.\n{}",
+        advice.join("\n")
     )))
 }
 

@@ -12,9 +12,10 @@ use super::{AGREEMENT, Console, Member, Survey, counted, failed, not_explored, w
 use crate::admin::observe::{Link, Reading, login_obstacle};
 
 /// How to keep the keys of a [`Survivor`].
-pub(crate) const RESCUE: &str = "If its master answers, act before the replica copies it again: slotproof \
+pub(crate) const RESCUE: &str = "If its master has restarted from a complete append-only file, wait until \
+    the replica has synchronised. If the master answers and has lost keys, act before that: slotproof \
     cluster failover REPLICA --takeover keeps the replica's keys, and loses what only the master has. \
-    Otherwise do not reset the replica, and do not start the master without its data";
+    If no master answers, do not reset the replica, and do not start the master without its data";
 
 /// A replica that may hold the last copy of its keys.
 pub(crate) struct Survivor {
@@ -58,6 +59,12 @@ pub(crate) fn survivors<'a>(
         Some(Survivor { replica, sign, text })
     };
     suspects.into_iter().filter_map(survivor).collect()
+}
+
+/// Like [`survivors`], with new readings.
+pub(crate) fn read_survivors(survey: &mut Survey) -> Vec<Survivor> {
+    let readings = survey.readings();
+    survivors(survey, |id| readings.get(id))
 }
 
 /// Returns why a replica certainly cannot log in at its master. Other checks report silent nodes.

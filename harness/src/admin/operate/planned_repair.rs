@@ -8,7 +8,7 @@ use slotproof_model::recipe::outcome::Goal;
 use super::change;
 use super::kept::{read_back, with_doubts};
 use super::moves::resume_journals;
-use crate::admin::manager::replicas::close_stale_marks;
+use crate::admin::manager::replicas::{close_stale_marks, read_survivors};
 use crate::admin::manager::{self, Console, Survey, accepted, quote};
 use crate::admin::planner::{Limits, Sight, examine};
 use crate::admin::reshard::{Access, Gathered, Keep, Transport};
@@ -58,7 +58,7 @@ fn repair(
         if repair.is_healthy() {
             close_stale_marks(console, &mut survey)?;
             doubts.extend(read_back(console, &survey, false)?);
-            if doubts.is_empty() {
+            if doubts.is_empty() && read_survivors(&mut survey).is_empty() {
                 console.say(format_args!("{repair}"));
             }
             return Ok(());

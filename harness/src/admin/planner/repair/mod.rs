@@ -105,10 +105,12 @@ impl Repair {
 /// # Errors
 /// When a node does not answer, or the cluster was never finished.
 pub fn plan_repair(entry: &str, access: &Access, limits: &Limits) -> io::Result<Repair> {
-    let (survey, mut repair) = examine(entry, access, limits, Sight::ReadOnly)?;
+    let (mut survey, mut repair) = examine(entry, access, limits, Sight::ReadOnly)?;
     if repair.is_healthy() {
         let marks = manager::replicas::lasting_marks(&survey)?;
         repair.without_commands.extend(marks.iter().map(|it| format!("The {}", it.text)));
+        let survivors = manager::replicas::read_survivors(&mut survey);
+        repair.without_commands.extend(survivors.iter().map(|it| format!("The replica {}", it.text)));
     }
     for journal in Kept::all(&|_| false) {
         let journal = match journal {
