@@ -146,6 +146,11 @@ impl Run {
                 || broken.cause == Cause::LeftBehind && !after.contains_key(&broken.master)
             {
                 text += &format!(" It deletes them when it synchronises. {}", copies::rescue(&quote(&node)));
+            } else if broken.cause == Cause::Silent && holding.master == Some(broken.master) {
+                text += &format!(
+                    " If no replica is elected: slotproof cluster failover {} --force",
+                    quote(&node)
+                );
             }
         }
         if broken.copies.is_empty() {

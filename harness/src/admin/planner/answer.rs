@@ -94,6 +94,7 @@ impl Answer {
         let lonely = snapshot.voters().filter(|n| !followed.contains(&n.id)).count();
         if lonely > 0 && limits.faults.crashes > 0 {
             let all = snapshot.voters().count();
+            not_tried.retain(|it| it != harmful::LONE_MASTER);
             not_tried.push(format!("{} ({lonely} of {all} masters)", harmful::LONE_MASTER));
         }
         let restarts = limits.faults.crashes > 0 || limits.faults.power_failures > 0;

@@ -33,10 +33,6 @@ pub(super) struct Successor {
     partners: BTreeSet<NodeId>,
 }
 
-/// What no world has in which a master is replaced and returns.
-pub(super) const NEW_MASTER_ENDS: &str = "a crash of a new master before the former one has connected to \
-    it (real servers do not promote the former one then)";
-
 /// The mark of slots that are open at the master.
 const OPEN: u8 = 1;
 /// The greatest number of such nodes in a world.
@@ -262,7 +258,7 @@ impl Part for Successor {
         let mut all = vec![
             "requests of clients during a restart or the permanent failure of a node other than the master",
             "an election in another shard at the same time",
-            NEW_MASTER_ENDS,
+            harmful::NEW_MASTER_ENDS,
         ];
         if self.master_is_down {
             all.push(harmful::ONLY_COPY);

@@ -12,6 +12,8 @@ pub(super) const HALF_OF_VOTERS: &str = "a permanent failure of half of the vote
 pub(super) const ONLY_COPY: &str = "a permanent failure of the replica, which has the only copy of the keys";
 pub(super) const UNREPLACED_MASTER: &str =
     "a permanent failure of the master, whose replica does not replace it by itself";
+pub(super) const NEW_MASTER_ENDS: &str = "a crash of a new master before the former one has connected to \
+    it: the shard is down until the former one gets failover --force (H57)";
 pub(super) const EXPIRED_PAUSE: &str =
     "a pause of the writes that expires while both masters run, which loses writes (H03; --cuts 1 tries it)";
 pub(super) const LATE_CANCEL: &str =
@@ -32,6 +34,7 @@ const ALL: &[&str] = &[
     HALF_OF_VOTERS,
     ONLY_COPY,
     UNREPLACED_MASTER,
+    NEW_MASTER_ENDS,
     EXPIRED_PAUSE,
     LATE_CANCEL,
     NO_MAJORITY,

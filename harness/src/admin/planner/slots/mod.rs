@@ -166,7 +166,7 @@ impl Part for Pair {
         all.push("what the operator does after an error, such as fix");
         if crashes > 1 {
             all.push("requests of clients together with commands, while a replica and something else crash");
-            all.push(super::failover::NEW_MASTER_ENDS);
+            all.push(harmful::NEW_MASTER_ENDS);
             all.push("crashes whose world would need more than seven nodes");
         }
         all

@@ -27,6 +27,8 @@ pub(super) struct Seen {
     /// Whether the change is made. This is not asked after the failure of a node.
     pub(super) is_done: bool,
     pub(super) losses: Losses,
+    /// Whether the source has become a replica, and has never connected to its master.
+    pub(super) has_unlinked_former_master: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -61,13 +63,19 @@ impl Seen {
 /// What `slotproof plan` says about a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Plan {
-    /// With `excludes_restarts`, it names masters whose restart it does not cover.
-    Safe {
-        excludes_restarts: bool,
-    },
+    Safe(Exclusions),
     NotSafe,
     Unknown,
     Missing,
+}
+
+/// The events that a SAFE plan says it does not cover.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Exclusions {
+    /// The restart of masters that it names.
+    pub(super) restarts: bool,
+    /// The crash of a new master before the former one has connected to it (H57).
+    pub(super) early_crash: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -102,6 +110,7 @@ pub(super) enum Excuse {
     PlanNotSafe,
     PlanUnknown,
     PlanExcludesRestart,
+    PlanExcludesEarlyCrash,
 }
 
 /// Judges a run. `control` returns the losses without the program. It and `plan` cost a run each,
@@ -181,9 +190,17 @@ fn judge_keys(
     }
     let restarts_without_file =
         matches!(fault, Some(Fault::Restarts(_))) && !case.start.has_append_only_files();
+    let awaits_promotion = seen.has_unlinked_former_master
+        && gone.is_empty()
+        && lost.iter().all(|(_, harm)| *harm == Harm::Unreadable);
     excuses.extend(match plan()? {
-        Plan::Safe { excludes_restarts: true } if restarts_without_file => Some(Excuse::PlanExcludesRestart),
-        Plan::Safe { .. } => return Ok(Verdict::Failed(Failure::FalsePlan, lost)),
+        Plan::Safe(excluded) if excluded.restarts && restarts_without_file => {
+            Some(Excuse::PlanExcludesRestart)
+        }
+        Plan::Safe(excluded) if excluded.early_crash && awaits_promotion => {
+            Some(Excuse::PlanExcludesEarlyCrash)
+        }
+        Plan::Safe(_) => return Ok(Verdict::Failed(Failure::FalsePlan, lost)),
         Plan::NotSafe => Some(Excuse::PlanNotSafe),
         Plan::Unknown => Some(Excuse::PlanUnknown),
         Plan::Missing => None,
@@ -289,13 +306,29 @@ mod tests {
 
     #[test]
     fn a_safe_plan_is_excused_only_by_its_own_condition() {
-        let with = |start, fault, excludes_restarts| {
-            failure(start, fault, &lossy(1, Some(0)), Losses::default(), Plan::Safe { excludes_restarts })
+        let with = |start, fault, restarts| {
+            let plan = Plan::Safe(Exclusions { restarts, early_crash: true });
+            failure(start, fault, &lossy(1, Some(0)), Losses::default(), plan)
         };
         assert_eq!(with(Start::DefaultFiles, "target-restarts", true), None);
         assert_eq!(with(Start::DefaultFiles, "target-restarts", false), Some(Failure::FalsePlan));
         assert_eq!(with(Start::DefaultFiles, "target-dies", true), Some(Failure::FalsePlan));
         assert_eq!(with(Start::Healthy, "target-restarts", true), Some(Failure::FalsePlan));
+    }
+
+    #[test]
+    fn an_early_crash_of_a_new_master_excuses_only_keys_that_await_a_promotion() {
+        let with = |harm, gone: &[Key], has_unlinked_former_master, early_crash| {
+            let losses = Losses { harms: vec![(KEY, harm)], gone: gone.iter().copied().collect() };
+            let seen = Seen { losses, has_unlinked_former_master, ..lossy(1, Some(0)) };
+            let plan = Plan::Safe(Exclusions { restarts: false, early_crash });
+            failure(Start::Healthy, "source-replica-dies", &seen, Losses::default(), plan)
+        };
+        assert_eq!(with(Harm::Unreadable, &[], true, true), None);
+        assert_eq!(with(Harm::Unreadable, &[], true, false), Some(Failure::FalsePlan));
+        assert_eq!(with(Harm::Unreadable, &[], false, true), Some(Failure::FalsePlan));
+        assert_eq!(with(Harm::Unreadable, &[KEY], true, true), Some(Failure::FalsePlan));
+        assert_eq!(with(Harm::Lost, &[], true, true), Some(Failure::FalsePlan));
     }
 
     #[test]

@@ -127,6 +127,9 @@ impl Excuse {
             Self::PlanNotSafe => "the plan says NOT SAFE or refuses",
             Self::PlanUnknown => "the plan says UNKNOWN",
             Self::PlanExcludesRestart => "the plan excludes a restart without an append-only file",
+            Self::PlanExcludesEarlyCrash => {
+                "the plan excludes that a new master fails before the former one has connected"
+            }
         }
     }
 }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use super::cases::Case;
 use super::faults::Fault;
-use super::judge::{Plan, Seen, Struck};
+use super::judge::{Exclusions, Plan, Seen, Struck};
 use super::keys::{Keys, Losses};
 use super::name;
 use super::nodes::{Nodes, Role};
@@ -67,9 +67,10 @@ pub(super) fn ask_plan(setting: &Setting<'_>, case: &Case) -> io::Result<Plan> {
         serde_json::Deserializer::from_str(&output[at..]).into_iter::<serde_json::Value>().next()?.ok()
     });
     match (status, json) {
-        (Some(0), Some(json)) => {
-            Ok(Plan::Safe { excludes_restarts: json["without_append_only_file"].get(0).is_some() })
-        }
+        (Some(0), Some(json)) => Ok(Plan::Safe(Exclusions {
+            restarts: json["without_append_only_file"].get(0).is_some(),
+            early_crash: json["not_tried"].to_string().contains("(H57)"),
+        })),
         (Some(1), Some(_)) => Ok(Plan::NotSafe),
         (Some(3), Some(_)) => Ok(Plan::Unknown),
         (Some(2), _) if !case.start.is_healthy_for(case.subject) => Ok(Plan::NotSafe),
@@ -304,6 +305,10 @@ impl Run<'_> {
             return Ok(());
         }
         self.note(&format!("{:?}{}", self.seen.losses, self.nodes.cluster.views()))?;
+        let source = self.nodes.answering().find(|it| *it == Role::Source);
+        let info = source.and_then(|it| self.nodes.node(it).ask("INFO replication").ok()?.text());
+        self.seen.has_unlinked_former_master =
+            info.is_some_and(|text| text.lines().any(|line| line == "master_link_down_since_seconds:-1"));
         let moves_keys = subject.moves_slot() || subject.repairs();
         if has_program && moves_keys && self.setting.tests_tool() && !self.seen.has_succeeded() {
             // The tool's journal is a copy too, and its manual asks for this repair.
