@@ -4,11 +4,12 @@
 
 use std::io;
 
-use crate::support::{key_of, slotproof};
-use slotproof::admin::resp::Value;
+use crate::support::{key_of, slotproof, tool};
+use slotproof::admin::resp::{Value, info_field};
 use slotproof::lab::cluster::{Cluster, Node, Program};
 use slotproof::lab::conform::{Report, conform};
 use slotproof::lab::gate::{Passage, gates_before};
+use slotproof_model::Rules;
 
 const SLOT: u16 = 77;
 const OTHER: u16 = 6000;
@@ -76,6 +77,52 @@ fn started(program: &Program, rules: Option<&str>) -> io::Result<Cluster> {
     Cluster::start(3, program, &options, rules.is_some())
 }
 
+/// A hardened node that takes slots without asking for epochs, so that a test can hold its bus meanwhile.
+fn without_asking() -> Program {
+    let rules = Rules { new_owners_ask_epochs: false, ..Rules::hardened() };
+    let variant = serde_json::json!({ "rules": rules, "mutation": null });
+    Program::Slotproof(tool().into(), vec!["variant-node".into(), variant.to_string()])
+}
+
+/// The first node takes the epoch 4 unheard. It has no part in the move, but could be an earlier owner.
+#[test]
+fn a_new_owner_waits_for_the_epoch_of_each_master() -> io::Result<()> {
+    for is_transaction in [false, true] {
+        let mut cluster = Cluster::start(3, &slotproof(), &["--cluster-node-timeout", "60000"], false)?;
+        let ids = fill(&cluster)?;
+        let gates = gates_before(&mut cluster)?;
+        gates.iter().for_each(|gate| gate.set(Passage::Held));
+        cluster.nodes[0].ask("CLUSTER BUMPEPOCH")?;
+        move_slot(&cluster, &ids, OTHER, (1, 2), 0)?;
+        let mut operator = cluster.nodes[2].connect()?;
+        let take = ["CLUSTER", "SETSLOT", &OTHER.to_string(), "NODE", &ids[2]];
+        let requests: &[&[&str]] = if is_transaction { &[&["MULTI"], &take, &["EXEC"]] } else { &[&take] };
+        requests.iter().for_each(|words| operator.push(words));
+        operator.flush()?;
+        cluster.wait("the command waits", |c| {
+            let clients = c.nodes[2].ask("INFO clients")?.text().unwrap_or_default();
+            Ok(info_field(&clients, "blocked_clients") == Some("1"))
+        })?;
+        gates.iter().for_each(|gate| gate.set(Passage::Open));
+        operator.read_all(requests.len())?.into_iter().try_for_each(|reply| reply.ok().map(drop))?;
+        assert_eq!(cluster.nodes[2].info("cluster_my_epoch")?, "5");
+        cluster.nodes[1].ask(&format!("CLUSTER SETSLOT {OTHER} NODE {}", ids[2]))?;
+        at_home(&cluster, [(SLOT, 0), (OTHER, 2)])?;
+    }
+    Ok(())
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_new_owner_does_not_wait_for_a_master_that_has_failed() -> io::Result<()> {
+    let mut cluster = Cluster::start(3, &slotproof(), &["--cluster-node-timeout", "1000"], false)?;
+    let ids = fill(&cluster)?;
+    move_slot(&cluster, &ids, OTHER, (1, 2), 0)?;
+    cluster.nodes[0].kill();
+    cluster.nodes[2].ask(&format!("CLUSTER SETSLOT {OTHER} NODE {}", ids[2]))?;
+    cluster.wait("the source knows the new owner", |c| Ok(c.nodes[1].owners()? == c.nodes[2].owners()?))
+}
+
 #[test]
 #[ignore = "slow"]
 fn slots_go_on_at_once_between_hardened_nodes() -> io::Result<()> {
@@ -129,7 +176,7 @@ fn ring(program: &Program, rules: Option<&str>) -> io::Result<(i64, Option<Repor
 #[test]
 #[ignore = "slow"]
 fn a_hardened_target_outbids_its_source_and_another_loses_the_keys() -> io::Result<()> {
-    let (keys, report) = ring(&slotproof(), Some("hardened"))?;
+    let (keys, report) = ring(&without_asking(), Some("hardened"))?;
     assert_eq!(keys, KEYS as i64);
     let report = report.expect("there are rules");
     assert_eq!(report.violations, Vec::<String>::new());
@@ -144,11 +191,11 @@ fn a_hardened_target_outbids_its_source_and_another_loses_the_keys() -> io::Resu
     Ok(())
 }
 
-/// Runs the world `hardened-reopened` with real nodes. The third node has the greatest epoch.
+/// A slot moves away and back, and is opened again. The third node has the greatest epoch.
 #[test]
 #[ignore = "slow"]
 fn a_slot_that_is_opened_again_survives_a_late_claim() -> io::Result<()> {
-    let mut cluster = started(&slotproof(), Some("hardened"))?;
+    let mut cluster = started(&without_asking(), Some("hardened"))?;
     let ids = fill(&cluster)?;
     move_slot(&cluster, &ids, SLOT, (0, 2), 3)?;
     cluster.wait_settled()?;

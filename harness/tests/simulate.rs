@@ -175,6 +175,14 @@ fn a_violation_is_shrunk_to_a_short_story() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn a_new_owner_asks_for_epochs_on_a_bus_that_loses_packets() {
+    let runs = "hardened-round-trip --loss 20 --seed 1 --runs 300";
+    report(runs, 0);
+    violation(&report(&format!("{runs} --switch new_owners_ask_epochs=off"), 1), "L1");
+}
+
+#[test]
 fn a_world_brings_its_scripts_and_its_budgets() {
     let of_script = report("abort-during-ask --node-timeout 500 --runs 40", 0);
     let found = violation(&of_script, "S6");

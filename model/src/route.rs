@@ -32,6 +32,8 @@ pub struct RouteTable {
     held: SlotSet,
     migrating: BTreeMap<Slot, NodeId>,
     importing: BTreeMap<Slot, NodeId>,
+    /// Slots without an owner, each with the node that is about to claim it.
+    awaited_claims: BTreeMap<Slot, NodeId>,
     /// Whether every request for a slot that is not open goes to the owner of the slot. That is so
     /// if the cluster state is ok, and this node does not serve reads for a master.
     owner_serves: bool,
@@ -119,6 +121,7 @@ impl NodeState {
             held,
             migrating: self.migrating.clone(),
             importing: self.importing.clone(),
+            awaited_claims: self.awaited_claims(&config.rules).map(|(slot, node)| (slot, node.id)).collect(),
             owner_serves: self.state_ok && my_master.is_none(),
             state_ok: self.state_ok,
             allow_reads_when_down: config.allow_reads_when_down,
@@ -148,13 +151,21 @@ impl RouteTable {
         let slot = slot_of(&first);
         let owner = self.owners.get(slot.index()).copied().unwrap_or(NO_OWNER);
         if owner == NO_OWNER {
-            return Route::SlotNotServed;
+            return self.route_without_owner(slot);
         }
         if self.owner_serves && !self.open.contains(slot) {
             let crosses = keys.any(|key| slot_of(&key) != slot);
             return if crosses { Route::CrossSlot } else { self.to_owner(slot, owner) };
         }
         self.route_with_state(kind, (slot, owner), first, keys, slot_of, exists)
+    }
+
+    #[cold]
+    fn route_without_owner(&self, slot: Slot) -> Route {
+        match self.awaited_claims.get(&slot) {
+            Some(successor) if self.state_ok => Route::Moved(slot, *successor),
+            _ => Route::SlotNotServed,
+        }
     }
 
     /// The rest of [`RouteTable::route`], for open slots, for a cluster that is down, and for

@@ -99,8 +99,8 @@ operator: done
     );
 }
 
-/// A target that outbids its source keeps the slot, and only this one of the hardened rules
-/// achieves it. In the ring, S6 is still violated. A write at C does not count while other nodes
+/// A target that outbids its source keeps the slot, even if it does not ask for epochs. No other
+/// hardened rule achieves that. In the ring, S6 is still violated. A write at C does not count while other nodes
 /// believe that B owns the slot at a greater epoch. No key is lost.
 #[test]
 #[ignore = "slow"]
@@ -114,6 +114,7 @@ fn a_target_that_outbids_its_source_keeps_the_slot_in_a_ring() {
     outbids("hardened-ring", "S6", "L1, L2, S10, S6");
     let mut unwritten = built_in("hardened-ring");
     unwritten.clients = 0;
+    unwritten.switches.insert("new_owners_ask_epochs".into(), false);
     assert_eq!(explore(unwritten).violated(), [""; 0], "without clients S6 holds");
 }
 
@@ -122,6 +123,7 @@ fn outbids(name: &str, with: &str, without: &str) {
     for (on, violated) in [(true, with), (false, without)] {
         let mut scenario = built_in(name);
         scenario.switches.insert("target_outbids_source".into(), on);
+        scenario.switches.insert("new_owners_ask_epochs".into(), false);
         let e = explore(scenario);
         assert!(e.report.complete());
         assert_eq!(e.violated().join(", "), violated, "{name}, with that rule: {on}");

@@ -14,7 +14,6 @@ LARGE = [
 REDUCED = [
     "gossip-contend",
     "two-operators-fight",
-    "hardened-to-and-fro",
     "migration-resume",
     "migration-two-operators",
     "migration-power-2-slots",

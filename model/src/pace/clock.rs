@@ -78,6 +78,12 @@ impl PeerClock {
         self.ping_sent == 0 || now.saturating_sub(self.ping_sent) < Receipt::answer_millis(node_timeout)
     }
 
+    /// Whether a PING to the peer has been unanswered for the node timeout. Its other messages may
+    /// still arrive, so it need not be suspected.
+    pub fn is_silent(&self, now: Millis, node_timeout: Millis) -> bool {
+        self.ping_sent != 0 && now.saturating_sub(self.ping_sent) > node_timeout
+    }
+
     /// Notes whether the peer answers without a connection of its own to this node. Returns `true`
     /// each time that this has lasted for the time of a handshake.
     pub fn watch_one_sided(&mut self, is_one_sided: bool, now: Millis, node_timeout: Millis) -> bool {

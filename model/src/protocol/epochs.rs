@@ -1,11 +1,35 @@
 //! Epochs that a node takes without a vote.
 
 use crate::config::Config;
+use crate::protocol::command::{Command, SetSlot};
 use crate::protocol::step::{StepContext, mutation};
-use crate::state::NodeState;
+use crate::rules::Rules;
+use crate::state::{NodeState, Peer};
 use crate::types::id::{Epoch, NodeId};
 
 impl NodeState {
+    /// Returns the masters whose epochs this node must know before it executes a command. The shell
+    /// sends each a PING, and holds the command until each has answered it, has left this list, or
+    /// [is silent](crate::pace::PeerClock::is_silent).
+    ///
+    /// SETSLOT NODE takes an epoch above those that this node knows. A claim of any earlier owner can
+    /// still be under way, and with a greater epoch it would make this node delete the slot's keys.
+    ///
+    /// - **Source**: none, Redis has no such rule
+    /// - **Switches**: `new_owners_ask_epochs`
+    /// - **Worlds**: `hardened-round-trip`, `hardened-ring`, `hardened-to-and-fro`, `hardened-reopened`
+    pub fn masters_to_ask_before(&self, command: &Command, rules: &Rules) -> Vec<NodeId> {
+        let Command::SetSlot { slots, action: SetSlot::Node(Ok(owner)) } = command else { return Vec::new() };
+        let gets_slots = *owner == self.me && self.is_master() && self.new_slots(slots).next().is_some();
+        if !rules.new_owners_ask_epochs || !gets_slots {
+            return Vec::new();
+        }
+        let can_answer =
+            |peer: &Peer| !(peer.is_pfail() || peer.is_fail() || peer.no_address() || peer.in_handshake());
+        let masters = self.peers.iter().filter(|peer| peer.is_master() && peer.id != self.me);
+        masters.filter(|peer| can_answer(peer)).map(|peer| peer.id).collect()
+    }
+
     /// The greatest epoch that this node knows: its current epoch, or the config epoch of a node.
     pub(crate) fn max_epoch(&self) -> Epoch {
         self.peers.iter().map(|p| p.config_epoch).fold(self.current_epoch, Epoch::max)

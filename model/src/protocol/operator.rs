@@ -119,7 +119,12 @@ impl NodeState {
             if self.importing.contains_key(&slot) {
                 self.set_importing(slot, None);
             }
-            if add { self.bind(slot, me) } else { self.del_slot(slot, cx) }
+            if add {
+                self.forget_missing_claim(slot, &cx.config.rules);
+                self.bind(slot, me);
+            } else {
+                self.del_slot(slot, cx);
+            }
         }
         self.save_update();
         self.own_slots_changed(cx);

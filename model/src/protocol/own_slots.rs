@@ -117,12 +117,17 @@ impl NodeState {
         if !rules.new_slots_reach_replicas || !may_tell || *node != self.me {
             return None;
         }
-        let mine = Some(self.my_index());
-        let is_new = |slot: &Slot| slot.index() < self.owners.len() && self.owner_index(*slot) != mine;
-        let new: Vec<Slot> = slots.iter().copied().filter(is_new).collect();
+        let new: Vec<Slot> = self.new_slots(slots).collect();
         let mut told = self.own_slots();
         told.importing.extend(new.iter().map(|&slot| (slot, self.me)));
         (!new.is_empty()).then_some(told)
+    }
+
+    /// Returns those of these slots that exist and are not mine.
+    pub(crate) fn new_slots(&self, slots: &[Slot]) -> impl Iterator<Item = Slot> {
+        let mine = Some(self.my_index());
+        let is_new = move |slot: &Slot| slot.index() < self.owners.len() && self.owner_index(*slot) != mine;
+        slots.iter().copied().filter(is_new)
     }
 
     /// Takes the slots that my former master was about to take when it failed.

@@ -174,7 +174,7 @@ impl NodeState {
     ///
     /// - **Source**: none, Redis has no such rule
     /// - **Switches**: `target_outbids_source`, `reopened_imports_are_defended`
-    /// - **Worlds**: `migration-ring`, `hardened-ring`, `hardened-to-and-fro`, `hardened-reopened`,
+    /// - **Worlds**: `migration-ring`, `hardened-source-rises`, `hardened-rises-and-reopened`,
     ///   `two-operators-fight`
     fn outbid(
         &mut self,
@@ -343,6 +343,7 @@ impl NodeState {
     /// - **Seeded faults**: `SlotStaysUnclaimed` (S10)
     pub(crate) fn del_slot(&mut self, slot: Slot, cx: &StepContext<'_>) {
         self.unbind(slot);
+        self.forget_missing_claim(slot, &cx.config.rules);
         if cx.config.rules.del_slot_clears_not_claiming {
             self.set_not_claiming(slot, false);
         }
@@ -486,6 +487,9 @@ impl NodeState {
             self.joined_master(&master);
             self.routes_changed();
             self.save();
+            // The slots that the sender has left may have another successor now, or none.
+            self.todo.update_state |=
+                cx.config.rules.successors_cover_slots && !self.former_owners.is_empty();
             // This can be heard before the claim of the new master.
             if was_master && cx.config.rules.replicas_know_open_slots {
                 self.migrate_to_replacement(&BTreeSet::from([id]), master);

@@ -325,6 +325,7 @@ impl NodeState {
         if dirty && is_master && !is_old {
             self.claim(id, header.config_epoch, &header.slots, arrival, cx);
         }
+        self.note_missing_claims(id, header, &cx.config.rules);
         if dirty && (is_master || cx.config.rules.update_answers_replicas) {
             self.answer_outdated_claim(id, header, cx);
         }

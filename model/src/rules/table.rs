@@ -120,6 +120,11 @@ switches! {
         /// A master that becomes a replica loses all its recorded slots at once (2120, step "role").
         /// `demotion_is_failover` makes an exception.
         demotion_unbinds_slots: on on;
+        /// With `former_owners_count`, the slots of a master that now follows another node count as
+        /// served by that node, until a heartbeat of that node claims them or lacks them. If it is off,
+        /// a plain failover can set the cluster state of other masters to fail.
+        successors_cover_slots: off on,
+            needed world(&[], "hardened-bystander", "a bystander says CLUSTERDOWN");
         /// A master gives up its slots if its replica has taken them over at the same epoch. If it
         /// is off, the names decide which of the two raises its epoch and wins
         /// (`clusterHandleConfigEpochCollision`, 1389).
@@ -239,10 +244,13 @@ switches! {
         /// of the source. At the end of the import it takes an epoch above the recorded ones of the
         /// source and of the former owner. If the source then claims the slot at a greater epoch,
         /// the node takes an even greater one, once for each import.
-        target_outbids_source: off on, needed world(&[], "hardened-ring", "S10");
+        target_outbids_source: off on, needed world(&[], "hardened-source-rises", "S10");
         /// With `target_outbids_source`, a node that passes an imported slot on defends it until its
         /// last key has left. If it is off, SETSLOT MIGRATING ends the defence.
-        reopened_imports_are_defended: off on, needed world(&[], "hardened-reopened", "S10");
+        reopened_imports_are_defended: off on, needed world(&[], "hardened-rises-and-reopened", "S10");
+        /// Before SETSLOT NODE gives it a slot, a node waits for a new heartbeat of each master that
+        /// answers. So its epoch beats every claim to the slot that is still under way.
+        new_owners_ask_epochs: off on, needed world(&[], "hardened-round-trip", "S10");
         /// A node that gives a slot away answers TRYAGAIN if only some of the keys in a request
         /// exist there. If it is off, it answers ASK (6656, redis #9526).
         migrating_tryagain: on on, changed [redis_before(7, 0, 3)];

@@ -13,7 +13,7 @@ use super::bus::{during_script, tasks as bus};
 use super::settings::core_config;
 use super::{Cluster, cannot_save, migration, show};
 use crate::config::key;
-use crate::engine::{Call, ClusterHook, Control, Server};
+use crate::engine::{Call, ClusterHook, Control, Place, Server};
 use crate::net::{Connection, PortListener, accept_now};
 use crate::replication::seed;
 use crate::resp::Args;
@@ -262,6 +262,14 @@ impl ClusterHook for Hook {
 
     fn key_restored(&mut self, slot: Slot) {
         self.node.borrow_mut().traced(|t| t.write(Event::Restored { slot }));
+    }
+
+    fn awaits_epochs(&mut self, server: &mut Server<'_>, client: Place, args: Args<'_>) -> bool {
+        let words: Vec<&[u8]> = args.from(1).iter().collect();
+        // The bus is not served before the node has joined.
+        self.joined == Some(Ok(()))
+            && Command::parse(&words)
+                .is_ok_and(|command| self.node.borrow_mut().awaits_epochs(server, client, &command))
     }
 
     fn tell_new_slots(&mut self, server: &mut Server<'_>, args: Args<'_>) -> bool {

@@ -482,6 +482,7 @@ impl Cluster {
             Some(number),
         );
         self.judge_waking(server);
+        self.wake_asking_clients(server, number);
         let Some(link) = self.links.get(number) else { return false };
         // The core ties no connection of a second node to the name that it uses.
         if let Some(peer) = speaker.filter(|id| link.peer == Some(*id)) {

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::time::{Duration, Instant};
 
 use slotproof_model::migration::JobInput;
+use slotproof_model::pace::CRON_MS;
 use slotproof_model::{RequestKind, Route, RouteTable, key_slot};
 
 use super::access::Origin;
@@ -34,6 +35,9 @@ pub fn dispatch(server: &mut Server<'_>, client: Place, reply: &mut Reply, args:
         Some(command) if command.has(Flag::IsMigrate) && server.postpones_migrate(client) => return false,
         Some(command) => 'run: {
             if command.has(Flag::IsSetSlot) {
+                if waits_for_epochs(server, client, args) {
+                    return false;
+                }
                 match server.set_slot_step(client, args) {
                     SetSlotStep::Runs => {}
                     SetSlotStep::Waits => return false,
@@ -78,6 +82,9 @@ pub fn dispatch(server: &mut Server<'_>, client: Place, reply: &mut Reply, args:
     // ASKING holds for the next command, and for all of a transaction.
     session.asking &= keeps_asking || session.multi.is_some();
     session.has_told_slots = false;
+    if !session.awaited_pongs.is_empty() {
+        session.awaited_pongs.clear();
+    }
     if let Some(tracker) = &mut session.tracker {
         // CLIENT CACHING holds like ASKING.
         tracker.is_excepted &= session.multi.is_some() || session.last_command.starts_with("client|");
@@ -134,6 +141,18 @@ const IMPORT_AFTER_STALL: &str =
 fn is_import(server: &Server<'_>, client: Place, command: &Command) -> bool {
     let session = &server.control.clients[client];
     command.has(Flag::Asking) && !session.repeats && session.multi.is_none()
+}
+
+/// Whether a SETSLOT waits for the epochs of other masters. In a transaction it waits before it is queued.
+fn waits_for_epochs(server: &mut Server<'_>, client: Place, args: Args<'_>) -> bool {
+    let waits =
+        server.with_cluster(|cluster, server| cluster.awaits_epochs(server, client, args)) == Some(true);
+    if waits {
+        // A PONG wakes the client. Nothing does if a master falls silent, so it looks again by itself.
+        let until_ms = Some(server.data.now_ms.saturating_add_unsigned(CRON_MS));
+        server.control.clients[client].blocked = Some(Blocked { why: Waiting::Pause, until_ms });
+    }
+    waits
 }
 
 /// The wait of a client for a job. It tries its request again whenever it is woken.

@@ -76,6 +76,7 @@ pub use propagate::{PropagatedWrites, Propagation};
 pub use pubsub::{PubSub, Topic};
 pub(crate) use repeat::{MAX_REPEATED_STRING, selected_by};
 pub use scripts::{Function, Libraries, Library, RestorePolicy, RunningFunction, Script, Scripts};
+pub(crate) use session::PongNumber;
 pub use session::{Close, DumpContents, Handshake, ReplyMode, Session, Subscriptions, Watch};
 pub(crate) use session::{Inflow, is_localhost};
 pub use shutdown::ShutdownRules;
@@ -366,6 +367,13 @@ pub trait ClusterHook {
     /// Notes that RESTORE has added a key of a slot.
     fn key_restored(&mut self, slot: Slot) {
         let _ = slot;
+    }
+
+    /// Whether a client's request has to wait until other masters have told their epochs. The first
+    /// argument of the request is CLUSTER.
+    fn awaits_epochs(&mut self, server: &mut Server<'_>, client: Place, args: Args<'_>) -> bool {
+        let _ = (server, client, args);
+        false
     }
 
     /// If a request gives slots to this node, tells the replicas that these slots come, and returns

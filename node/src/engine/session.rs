@@ -139,6 +139,9 @@ impl Inflow {
     }
 }
 
+/// The number of a connection of the bus, and that of a PONG on it.
+pub(crate) type PongNumber = (u64, u64);
+
 /// A connected client, as the server knows it.
 #[derive(Debug)]
 pub struct Session {
@@ -207,6 +210,9 @@ pub struct Session {
     pub is_sent_on: bool,
     /// Whether the replicas were told of slots that its next request gives to this node.
     pub has_told_slots: bool,
+    /// The masters that were asked for their epochs before its next request. Each has the PONG that
+    /// will answer, until that has arrived or the master is silent.
+    pub(crate) awaited_pongs: BTreeMap<slotproof_model::NodeId, Option<PongNumber>>,
     /// What it waits for. Absent if it does not wait.
     pub blocked: Option<Blocked>,
     /// Whether an ASKING applies to its next command.
@@ -276,6 +282,7 @@ impl Session {
             has_imported: false,
             is_sent_on: false,
             has_told_slots: false,
+            awaited_pongs: Default::default(),
             blocked: None,
             asking: false,
             readonly: false,

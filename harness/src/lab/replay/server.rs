@@ -102,6 +102,9 @@ impl Servers {
                 || Trouble::Impossible(format!("no rules {name:?}; there are {}", Rules::NAMES.join(", ")));
             variant.rules = Rules::named(name).ok_or_else(unknown)?;
         }
+        // The replay holds the bus, so no PING would be answered. The run has the awaited heartbeats
+        // before the command, unless their sender may be silent for the node timeout.
+        variant.rules.new_owners_ask_epochs = false;
         let variant = serde_json::to_string(&variant).map_err(std::io::Error::other)?;
         Ok(Program::Slotproof(self.tool.clone(), vec!["variant-node".into(), variant]))
     }

@@ -129,7 +129,7 @@ impl Run<'_> {
         receivers.into_iter().for_each(|to| self.ping(at, to));
     }
 
-    fn ping(&mut self, at: usize, to: NodeId) {
+    pub(super) fn ping(&mut self, at: usize, to: NodeId) {
         let dice = self.nodes[at].random.dice();
         self.input(at, Input::HeartbeatDue { to, dice });
     }

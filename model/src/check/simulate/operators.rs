@@ -1,6 +1,9 @@
 //! Operators in time. [`Scripts`] says what their lines mean. This file draws among the choices, and
 //! says how long each attempt takes. An operator that can do nothing looks again later.
 
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+
 use super::data::Report;
 use super::host::host;
 use super::rebalance::Gate;
@@ -14,9 +17,11 @@ use crate::check::scenario::{Refusal, ScriptStep};
 use crate::effect::Reply;
 use crate::input::Input;
 use crate::migration::JobInput;
+use crate::pace::Millis;
 use crate::protocol::command::{Command, Failover};
 use crate::route::Route;
 use crate::shard::confirmation::Subject;
+use crate::types::id::{Epoch, NodeId};
 
 /// How many keys one MIGRATE of a rebalance sends.
 const BATCH_KEYS: u64 = 1_000;
@@ -44,6 +49,8 @@ pub(super) struct Progress {
     pub(super) mark: Option<u64>,
     /// The MIGRATE whose key the target has taken, and the offset that its answer waits for.
     pub(super) transfer: Option<(Migrate, u64)>,
+    /// The masters that were asked for their epochs at this line, each with the time and its epoch then.
+    asked: BTreeMap<NodeId, (Millis, Epoch)>,
     /// When it has last come to another line.
     pub(super) moved_at: Micros,
     random: Random,
@@ -93,6 +100,7 @@ impl Run<'_> {
         let progress = &mut self.operators[who];
         let wait = time + progress.random.below(self.plan.operators[who].thinks);
         ((progress.phase, progress.line), progress.mark, progress.moved_at) = (place, None, self.now + wait);
+        progress.asked.clear();
         self.judge.note_work(self.now, wait);
         wait
     }
@@ -172,6 +180,7 @@ impl Run<'_> {
                 *connected = self.is_linked(at);
             }
         }
+        (!self.awaits_epochs(who, at, &input)).then_some(())?;
         if let Some(now) = self.repetitions(who, at, &input) {
             self.tell_replicas(who, at, now.may_send, Report::Command(input.clone()))?;
             self.repetitions(who, at, &input).filter(|now| now.may_execute && !now.needs_timeout)?;
@@ -181,6 +190,29 @@ impl Run<'_> {
             self.is_confirmed(at, Subject::SetSlot, mark).then_some(())?;
         }
         self.order(who, at, Step::Bus(input))
+    }
+
+    /// Returns whether a command waits for the epochs of other masters. Its node sends each one PING.
+    fn awaits_epochs(&mut self, who: usize, at: usize, input: &Input) -> bool {
+        let Input::Command { command, .. } = input else { return false };
+        let (now, mut waits) = (self.clock(), false);
+        for id in self.nodes[at].core.masters_to_ask_before(command, &self.nodes[at].config.rules) {
+            let (name, Some(master)) = (self.names.number(&id), self.position(&id)) else { continue };
+            let epoch = self.nodes[master].core.myself().config_epoch;
+            if let Entry::Vacant(entry) = self.operators[who].asked.entry(id) {
+                entry.insert((now, epoch));
+                self.ping(at, id);
+                self.nodes[at].contact_mut(name).clock.await_pong(now);
+            }
+            let (asked_at, epoch_then) = self.operators[who].asked[&id];
+            let clock = self.nodes[at].contact(name).clock;
+            // The PONG of an earlier PING may come first, and lack the epoch.
+            let is_known =
+                self.nodes[at].core.peer(&id).is_some_and(|it| it.config_epoch >= epoch_then.min(epoch));
+            let has_answered = is_known && !(1..=asked_at).contains(&clock.ping_sent);
+            waits |= !has_answered && !clock.is_silent(now, self.settings.node_timeout_ms);
+        }
+        waits
     }
 
     /// Puts a report into the stream of a master, once for a line. Returns its offset when it is there.

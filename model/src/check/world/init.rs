@@ -5,6 +5,7 @@ mod streams;
 
 use std::collections::BTreeSet;
 
+use super::events::epoch_waits::may_ask_epochs;
 use super::reduce::symmetry::Symmetry;
 use super::shell::{ALL_DATA, In};
 use super::state::{Cell, Label, Life, OperatorCell, Rest, Shape, WorldState};
@@ -73,6 +74,7 @@ pub(super) fn build(mut scenario: Scenario, identity: u64) -> Result<World, Scen
         full_disks: has(FaultKind::FullDisk),
         marks: accounts.iter().any(|(a, _)| a.kind.row().marks),
         wakings: scenario.has_any_long_pauses(),
+        asks_epochs: lines().flatten().any(|step| may_ask_epochs(step, &contents.configs)),
         faults: aborts || stops != 0 || !accounts.is_empty() || scenario.nodes.iter().any(|n| n.down),
         budgets: accounts.len(),
         lost_replies: bits(&mut accounts.iter().map(|(a, _)| a.kind == FaultKind::LostReply)),
@@ -229,6 +231,7 @@ fn initial(world: &World) -> Result<Vec<WorldState>, ScenarioError> {
         world.goes_to(&mut first, i, world.scripts[i].place(0));
     }
     first.tidy(world.shape);
+    world.tend_epoch_waits(None, &mut first);
     let mut worlds = vec![first];
     // With streams, the masters write the keys afterwards.
     let put = |w: &mut WorldState, node: usize, key: usize, label: Label| {

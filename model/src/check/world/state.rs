@@ -221,6 +221,15 @@ pub(crate) struct OperatorCell {
     pub(crate) repeated: u8,
     pub(crate) journal: Option<Journal>,
     pub(crate) departed: Option<Departed>,
+    /// The epoch for which the receiver of its next command waits.
+    pub(crate) awaited: Option<AwaitedEpoch>,
+}
+
+/// The config epoch that the master `of` had when an operator came to its next command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct AwaitedEpoch {
+    pub(crate) of: u8,
+    pub(crate) epoch: u32,
 }
 
 /// The key that an operator keeps until the replicas of the master `at` have it.
@@ -248,6 +257,8 @@ pub(crate) struct Shape {
     pub(crate) marks: bool,
     /// Whether a node has the key `long_pauses`.
     pub(crate) wakings: bool,
+    /// Whether a command of a script may wait for the epoch of another master.
+    pub(crate) asks_epochs: bool,
     /// Whether FAILs on their way are kept as bits (option `fail_bits`).
     pub(crate) fails: bool,
     /// Whether PINGs may be lost.
@@ -311,6 +322,7 @@ impl WorldState {
             full_disks: true,
             marks: true,
             wakings: true,
+            asks_epochs: true,
             faults: true,
             budgets: MAX_BUDGETS,
             lost_replies: 0,
@@ -398,6 +410,10 @@ impl Rest {
             out.extend_from_slice(&[op.at, repeated, op.phase as u8 | has_journal << 3 | op.deaths << 4]);
             out.extend(op.journal.map(|it| it.at | it.key << 3 | (it.label as u8) << 5));
             op.departed.iter().for_each(|it| it.encode(out));
+            if shape.asks_epochs {
+                out.push(op.awaited.map_or(0, |it| it.of + 1));
+                op.awaited.iter().for_each(|it| number(it.epoch, out));
+            }
         }
         if shape.operators > 0 {
             out.push(self.transfers.len() as u8);
@@ -510,6 +526,9 @@ impl Rest {
             let journal = |b: u8| Journal { at: b & 7, key: b >> 3 & 3, label: LABELS[usize::from(b >> 5)] };
             op.journal = (b & 8 != 0).then(|| journal(r.byte()));
             op.departed = (repeated >> MAX_NODES == 1).then(|| Departed::decode(|| r.byte()));
+            if shape.asks_epochs {
+                op.awaited = r.byte().checked_sub(1).map(|of| AwaitedEpoch { of, epoch: r.number() });
+            }
         }
         if shape.operators > 0 {
             for _ in 0..r.byte() {

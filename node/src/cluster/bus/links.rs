@@ -35,6 +35,10 @@ pub(crate) struct Link {
     pub(crate) opened: Millis,
     /// The number of PINGs and MEETs on it whose PONG has not arrived.
     pub(crate) unanswered: u32,
+    /// The number of PONGs that have arrived on it, if it is outbound.
+    pub(crate) answered: u64,
+    /// Whether a client waits for one of the missing PONGs.
+    pub(crate) is_awaited: bool,
     pub(crate) from_ip: Box<str>,
     pub(crate) local_ip: Box<str>,
     pub(crate) greetings: Greetings,
@@ -207,6 +211,8 @@ mod tests {
             peer,
             opened: 0,
             unanswered: 0,
+            answered: 0,
+            is_awaited: false,
             from_ip: Box::default(),
             local_ip: Box::default(),
             greetings: Greetings::default(),

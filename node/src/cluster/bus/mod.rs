@@ -4,6 +4,7 @@ pub(super) mod channel;
 pub(super) mod clocks;
 pub(super) mod cron;
 pub(super) mod during_script;
+mod epoch_waits;
 pub(super) mod links;
 pub(super) mod tasks;
 mod waking;

@@ -42,6 +42,7 @@ impl Cluster {
     pub(crate) fn count_pong(&mut self, number: u64, message: &Message) {
         let (is_pong, header) = (message.is_heartbeat(Heartbeat::Pong), &message.header);
         let Some(link) = self.links.get_mut(number).filter(|link| is_pong && link.outbound) else { return };
+        link.answered += u64::from(link.unanswered > 0);
         link.unanswered = link.unanswered.saturating_sub(1);
         if let Some(waking) = self.waking.as_mut().filter(|_| link.peer == Some(header.sender)) {
             waking.note_pong(header.sender);

@@ -80,6 +80,23 @@ impl World {
         s.runs(from) && there && self.link_open(s, l) && self.connected(s, l) && !unanswered
     }
 
+    /// Returns whether a node is sure to hear a peer within the node timeout after it has sent a PING.
+    /// A MIGRATE ends in that time, and with `pauses_below_timeout` a pause or a partition does.
+    pub(crate) fn answers_in_time(&self, s: &Rest, peer: usize, node: usize) -> bool {
+        let options = &self.scenario.options;
+        let is_there = |at: usize| match s.nodes[at].life {
+            Life::Paused => options.pauses_below_timeout,
+            life => life == Life::Up,
+        };
+        is_there(peer)
+            && is_there(node)
+            && (options.pauses_below_timeout || self.open_both(s, peer, node))
+            && [true, options.two_links].iter().all(|&reply| self.connected(s, link(peer, node, reply)))
+            && !s.ping_lost(node, peer)
+            && (options.two_links || !s.ping_lost(peer, node))
+            && self.misplaced_peers(s, node) >> peer & 1 == 0
+    }
+
     /// Returns whether the node that opened the connection of this link knows the other node.
     #[inline]
     fn connected(&self, s: &Rest, l: u8) -> bool {

@@ -5,6 +5,7 @@ pub(super) mod absence;
 pub(super) mod addresses;
 pub(super) mod calls;
 pub(super) mod clients;
+pub(super) mod epoch_waits;
 pub(super) mod faults;
 pub(super) mod files;
 pub(super) mod held_replies;

@@ -68,6 +68,7 @@ impl World {
                 self.tried.step_done(number.into());
                 self.passes(s, who, line, Move::WaitIsOver { operator }, steps);
             }
+            Turn::Command(_) if s.operators[who].awaited.is_some() => {}
             Turn::Command(node) => self.sends_command(s, who, line, node, steps),
             Turn::Move(_) if scripts.drops.contains(&line) => self.drops(s, who, line, steps),
             Turn::Move(all) if all.is_empty() => {
@@ -158,7 +159,7 @@ impl World {
         let (at, deaths) = if goes_on { (line as u8, s.operators[who].deaths) } else { (0, 0) };
         let journal = s.operators[who].journal.filter(|_| phase == OperatorPhase::Works);
         let departed = s.operators[who].departed.filter(|_| goes_on && phase != OperatorPhase::Dead);
-        s.operators[who] = OperatorCell { at, phase, deaths, repeated: 0, journal, departed };
+        s.operators[who] = OperatorCell { at, phase, deaths, repeated: 0, journal, departed, awaited: None };
     }
 
     /// Returns whether some operator may still tell a node to forget this one.

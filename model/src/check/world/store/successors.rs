@@ -96,6 +96,9 @@ impl Events<'_> {
         if self.world.shape.wakings {
             self.world.end_wakings(next);
         }
+        if self.world.shape.asks_epochs {
+            self.world.tend_epoch_waits(Some(self.from), next);
+        }
         if self.needs_silence {
             next.only(Only::Silence);
         }
