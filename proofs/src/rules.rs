@@ -13,7 +13,11 @@ use crate::seeded::{BY_PROOF, Caught, story_file};
 
 /// Rules without a counterexample, each with the reason and with the test that compares it with
 /// Redis.
-pub const NOT_SHOWN: [(&str, &str); 5] = [
+pub const NOT_SHOWN: [(&str, &str); 6] = [
+    (
+        "awaited_claims",
+        "the bug breaks no property. `slotproof check hardened-bystander --rules redis_7_0` prints the steps",
+    ),
     (
         "after_standstill",
         "the properties excuse the writes of a replaced master. `slotproof check hardened-woken-master --rules redis_7_0` \

@@ -10,14 +10,14 @@ use crate::types::id::{Epoch, NodeId};
 impl NodeState {
     /// Returns the masters whose epochs this node must know before it executes a command. The shell
     /// sends each a PING, and holds the command until each has answered it, has left this list, or
-    /// [is silent](crate::pace::PeerClock::is_silent).
+    /// is silent (`PeerClock::is_silent`).
     ///
     /// SETSLOT NODE takes an epoch above those that this node knows. A claim of any earlier owner can
     /// still be under way, and with a greater epoch it would make this node delete the slot's keys.
     ///
     /// - **Source**: none, Redis has no such rule
     /// - **Switches**: `new_owners_ask_epochs`
-    /// - **Worlds**: `hardened-round-trip`, `hardened-ring`, `hardened-to-and-fro`, `hardened-reopened`
+    /// - **Worlds**: `migration-ring`, `hardened-ring`, `hardened-round-trip`, `hardened-reopened`
     pub fn masters_to_ask_before(&self, command: &Command, rules: &Rules) -> Vec<NodeId> {
         let Command::SetSlot { slots, action: SetSlot::Node(Ok(owner)) } = command else { return Vec::new() };
         let gets_slots = *owner == self.me && self.is_master() && self.new_slots(slots).next().is_some();
