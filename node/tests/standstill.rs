@@ -155,7 +155,10 @@ fn no_answer_is_needed_under_the_rules_of_redis_or_by_the_only_master() {
     assert!(Pair::start(&["--cluster-rules", "redis_7_0"]).write_and_sleep().reply().starts_with("[:1"));
     let mut it = Pair::start(&[]);
     let me = it.admin.run("CLUSTER MYID");
-    assert_eq!(it.admin.run(&format!("CLUSTER SETSLOT 0 NODE {}", me.trim_matches('"'))), "+OK");
+    // Taking the last slot of the other master does need its answer.
+    let mut operator = it.blocked(&[b"CLUSTER", b"SETSLOT", b"0", b"NODE", me.trim_matches('"').as_bytes()]);
+    it.answer();
+    assert_eq!(operator.reply(), "+OK");
     assert!(it.write_and_sleep().reply().starts_with("[:1"));
     assert_eq!(it.admin.run("SET k new"), "+OK");
 }

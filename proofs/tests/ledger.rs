@@ -264,7 +264,7 @@ ledger! {
         slow_replica_import: ("slow-replica-import", 0, 41_942, 25, ""),
         slow_replica_ask: ("slow-replica-ask", 0, 41_748, 25, ""),
         slow_replica_setslot: ("slow-replica-setslot", 0, 416_578, 27, "") => "slow",
-        failover_unheard_owner: ("failover-unheard-owner", 0, 201_508, 25, "S12 10, S6m 12") => "slow",
+        failover_unheard_owner: ("failover-unheard-owner", 0, 212_968, 25, "S12 10, S6m 12") => "slow",
         failover_target_owns: ("failover-target-owns", 0, 150_470, 32, "L2 19") => "slow",
         hardened_unheard_owner: ("hardened-unheard-owner", 0, 75_264, 24, ""),
         failover_late_slot: ("failover-late-slot", 0, 29_690, 25, "S9 10"),
