@@ -183,7 +183,7 @@ fn the_operator_may_be_killed_at_any_step() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 80 s"]
 fn a_former_target_of_valkey_does_not_take_its_shard_back() {
     let with = |rules: &str, former: &[NodeId]| {
         let recipe =

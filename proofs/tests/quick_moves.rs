@@ -70,7 +70,7 @@ fn chains() -> impl Iterator<Item = (&'static str, [u8; 3])> {
 }
 
 #[test]
-#[ignore = "long: 20 s"]
+#[ignore = "slow"]
 fn each_chain_key_by_key_keeps_its_keys_in_all_orders() {
     chains().for_each(|(route, epochs)| assert_holds(moves(route, &epochs, 0), Evidence::Explored));
 }
@@ -98,7 +98,7 @@ fn three_chains_lose_keys_unless_the_new_owner_asks_for_epochs() {
 }
 
 #[test]
-#[ignore = "long: 10 s"]
+#[ignore = "long: 90 s"]
 fn a_pause_within_the_node_timeout_does_not_end_the_wait() {
     let [short, long] = [true, false].map(|is_short| {
         let mut scenario = moves("ABAC", &[1, 3, 2], 0);

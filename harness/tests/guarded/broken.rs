@@ -62,7 +62,9 @@ fn status(program: &Program, fault: Fault, request: &str) -> io::Result<Option<i
     }
     source.ask(request)?;
     signal(mover.0.id(), "CONT")?;
-    Ok(mover.0.wait()?.code())
+    let ended = mover.0.wait()?;
+    assert!(ended.code().is_some(), "the tool has ended by a {ended}");
+    Ok(ended.code())
 }
 
 fn only_a_key_that_comes_back_denies_success(program: &Program) -> io::Result<()> {

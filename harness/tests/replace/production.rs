@@ -17,7 +17,7 @@ use slotproof::lab::ports::ReservedPort;
 use slotproof::lab::tools::{Output, run};
 
 #[test]
-#[ignore = "needs Valkey 9.1"]
+#[ignore = "long: 110 s, needs Valkey 9.1"]
 fn a_cluster_of_valkey_becomes_one_of_slotproof() -> io::Result<()> {
     becomes_slotproof(&valkey(), "valkey")
 }
