@@ -704,7 +704,7 @@ const LEFT: &[(&str, &str)] = &[
     ("migration-late-ask", "L5 12, S7 12, S8 12"),
     ("migration-target-first", "S10 4, S14 3, S6 8"),
     ("migration-source-first", "L1 8, L2 8, S6 10"),
-    ("migration-two-targets", "L1 17, L2 17, L5 2, S10 13, S6 12, S7 13, S8 19"),
+    ("migration-two-targets", "L5 2, S10 13, S6 12, S7 13, S8 19"),
     ("migration-roll-back", "S6 9, S7 10, S8 13"),
     ("migration-crash-2-keys", "S6 11, S7 8, S8 9"),
     ("migration-crash-2-slots", "S7 8"),

@@ -75,7 +75,7 @@ fn each_chain_key_by_key_keeps_its_keys_in_all_orders() {
     chains().for_each(|(route, epochs)| assert_holds(moves(route, &epochs, 0), Evidence::Explored));
 }
 
-in_parts!(each_chain_with_a_handover_keeps_its_keys_in_a_sample, "long: 100 s", [a, b, c]);
+in_parts!(each_chain_with_a_handover_keeps_its_keys_in_a_sample, "long: 50 s", [a, b, c]);
 fn each_chain_with_a_handover_keeps_its_keys_in_a_sample(part: Part) {
     let all = chains().flat_map(|chain| (1..8).map(move |handovers| (chain, handovers)));
     for ((route, epochs), handovers) in part.of(all, |_| 1) {
