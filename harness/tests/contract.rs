@@ -179,8 +179,8 @@ fn write_to_database_1(node: &Node, key: &str) -> io::Result<()> {
 #[test]
 #[ignore = "needs Valkey 9.1"]
 fn a_move_stops_when_a_client_begins_to_use_another_database() -> io::Result<()> {
-    // The write comes before the slot opens, or just before the source sends new keys to the target.
-    for (slot, moment) in [(0, MoveStep::NodeAtOthers), (1, MoveStep::Importing)] {
+    // The write comes while another slot is open, or just before the source sends new keys to the target.
+    for (slot, moment) in [(0, MoveStep::Migrating), (1, MoveStep::Importing)] {
         let cluster = Cluster::start(3, &valkey(), &["--cluster-databases", "2"], false)?;
         cluster.form(3)?;
         let (source, key) = (&cluster.nodes[0], key_of(1, 0));

@@ -37,8 +37,10 @@ impl Operator {
             }
             next_stage = None;
             // The first check leaves no slot open. After the second one, no key can be new at the source.
-            if matches!(stage, Stage::Importing | Stage::NodeAtTarget) {
-                self.refuse_further_databases(&first.from)?;
+            match stage {
+                Stage::Importing => self.refuse_further_databases(&first.from, None)?,
+                Stage::NodeAtTarget => self.refuse_further_databases(&first.from, Some(&group))?,
+                _ => {}
             }
             if stage == Stage::Migrating {
                 self.close_journal(&first, observer)?;
