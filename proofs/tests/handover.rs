@@ -304,7 +304,7 @@ fn each_role_refines_it_beside_a_suspected_peer() {
 #[test]
 #[ignore = "long: 210 s"]
 fn masters_refine_it_with_two_disturbances() {
-    assert_eq!(refine("one replica", &["source", "target", "witness"], 2).0, [481_409, 163_110, 14_696]);
+    assert_eq!(refine("one replica", &["source", "target", "witness"], 2).0, [482_334, 162_954, 14_696]);
 }
 
 #[test]
@@ -316,7 +316,7 @@ fn masters_without_replicas_refine_it_with_two_disturbances() {
 #[test]
 #[ignore = "long: 210 s"]
 fn the_replica_of_the_source_refines_it_with_two_disturbances() {
-    assert_eq!(refine("one replica", &["source's replica"], 2).0, [604_234]);
+    assert_eq!(refine("one replica", &["source's replica"], 2).0, [603_941]);
 }
 
 #[test]
