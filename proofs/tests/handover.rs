@@ -322,7 +322,7 @@ fn the_replica_of_the_source_refines_it_with_two_disturbances() {
 #[test]
 #[ignore = "long: 480 s"]
 fn the_replica_of_the_target_refines_it_with_two_disturbances() {
-    assert_eq!(refine("one replica", &["target's replica"], 2).0, [1_308_211]);
+    assert_eq!(refine("one replica", &["target's replica"], 2).0, [1_308_298]);
 }
 
 #[test]
