@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use crate::state::{Saved, SavedNode};
 use crate::text::node_line::{NodeLine, Stamps};
 use crate::text::words::split_words;
-use crate::types::address::{Address, Flags, MAX_IP_LEN, is_host_text};
+use crate::types::address::{Address, Flags, MAX_HOSTNAME_LEN, MAX_IP_LEN, is_host_text};
 use crate::types::id::{Epoch, NodeId};
 use crate::types::slot::{SLOTS, Slot, SlotSet};
 
@@ -88,10 +88,20 @@ pub fn parse(text: &[u8]) -> Result<Option<Loaded>, LoadError> {
 /// Like [`parse`], for a node with this value of `tls-cluster`. Without the auxiliary value `tls-port`
 /// or `tcp-port`, an address has the kind of port that the cluster uses.
 pub fn parse_for(text: &[u8], tls_cluster: bool) -> Result<Option<Loaded>, LoadError> {
+    load(text, Loader { tls_cluster, ..Loader::default() })
+}
+
+/// Like [`parse`], for a reply to CLUSTER NODES. Managed services put a host name of up to 255
+/// bytes in place of the IP address. No node can start from such a view, because the bus has no
+/// room for the name.
+pub fn parse_view(text: &[u8]) -> Result<Option<Loaded>, LoadError> {
+    load(text, Loader { longest_host: MAX_HOSTNAME_LEN, ..Loader::default() })
+}
+
+fn load(text: &[u8], mut loader: Loader) -> Result<Option<Loaded>, LoadError> {
     if text.is_empty() {
         return Ok(None);
     }
-    let mut loader = Loader { tls_cluster, ..Loader::default() };
     for (i, line) in text.split(|&b| b == b'\n').enumerate() {
         loader.line(line).map_err(|problem| LoadError { line: Some(i + 1), problem })?;
     }
@@ -176,6 +186,7 @@ struct Loader {
     migrating: Open,
     importing: Open,
     tls_cluster: bool,
+    longest_host: usize,
 }
 
 impl Default for Loader {
@@ -189,6 +200,7 @@ impl Default for Loader {
             migrating: Open::new(),
             importing: Open::new(),
             tls_cluster: false,
+            longest_host: MAX_IP_LEN,
         }
     }
 }
@@ -222,7 +234,7 @@ impl Loader {
             return Err(format!("{} words, a node takes at least 8", words.len()));
         };
         let id = node_id(id)?;
-        let (address, hostname) = parse_address(address, self.tls_cluster)?;
+        let (address, hostname) = parse_address(address, self.tls_cluster, self.longest_host)?;
         let flags = parse_flags(flags)?;
         let master = if master == b"-" { None } else { Some(node_id(master)?) };
         if master == Some(id) {
@@ -296,13 +308,17 @@ impl Loader {
 }
 
 /// `IP:PORT[@CPORT][,HOSTNAME][,AUX=VALUE]...`
-fn parse_address(word: &[u8], tls_cluster: bool) -> Result<(Address, Option<Box<str>>), String> {
+fn parse_address(
+    word: &[u8],
+    tls_cluster: bool,
+    longest_host: usize,
+) -> Result<(Address, Option<Box<str>>), String> {
     let bad = || format!("bad address {}", shown(word));
     let mut parts = word.split(|&b| b == b',');
     let place = parts.next().ok_or_else(bad)?;
     let hostname = host_text(parts.next().unwrap_or_default()).ok_or_else(bad)?;
     let colon = place.iter().rposition(|&b| b == b':').ok_or_else(bad)?;
-    let ip = host_text(&place[..colon]).filter(|ip| ip.len() <= MAX_IP_LEN).ok_or_else(bad)?;
+    let ip = host_text(&place[..colon]).filter(|ip| ip.len() <= longest_host).ok_or_else(bad)?;
     let mut ports = place[colon + 1..].splitn(2, |&b| b == b'@');
     let port: u16 = decimal(ports.next().unwrap_or_default()).ok_or_else(bad)?;
     let cport = match ports.next() {
