@@ -57,6 +57,22 @@ fn bench_compares_with_redis_server() -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "needs Valkey 9.1"]
+fn bench_compares_a_reshard_with_the_program_of_a_server() -> io::Result<()> {
+    let Program::Compatible(path) = valkey() else { unreachable!("a peer has a path") };
+    let small = "bench --reshard --rounds 1 --keys 10000 --slots 5 --json --against".split(' ');
+    let words = Vec::from_iter(small.chain(path.to_str()));
+    let out = run(&tool().to_string_lossy(), &words, "", Duration::from_secs(300))?.success()?;
+    let report: Value = serde_json::from_str(&out.stdout)?;
+    let rows = report["rows"].as_array().expect("rows");
+    assert!(rows.iter().map(|row| &row["keys_in_slot"]).eq(&[10_000, 10]), "{report}");
+    for times in rows.iter().flat_map(|row| [&row["tool"], &row["program"]]) {
+        assert!(["command", "moving"].iter().all(|name| times[name].as_f64().is_some()), "{report}");
+    }
+    Ok(())
+}
+
+#[test]
 #[ignore = "slow"]
 fn bench_measures_requests_over_tls() -> io::Result<()> {
     let certificates = Certificates::new();

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use slotproof::lab::bench::{
-    Contestant, Plan, Report, Sweep, atomic, chart, compare, compare_with_tls, number, sweep,
+    Contestant, Plan, Report, Sweep, atomic, chart, compare, compare_with_tls, number, reshard, sweep,
 };
 
 use super::out;
@@ -23,6 +23,11 @@ pub(crate) struct Bench {
     /// It runs without replicas and files, and then with both under steady writes.
     #[arg(long, conflicts_with_all = ["requests", "svg"])]
     atomic: bool,
+    /// Measure only `slotproof cluster reshard` beside the valkey-cli or redis-cli of each server of --against,
+    /// key by key, with replicas and through relays with round trips of 1 ms. It moves --keys keys (by default
+    /// 200000) in slots of 10000, and --slots slots of 10 keys.
+    #[arg(long, requires = "against", conflicts_with_all = ["atomic", "requests", "svg", "tls", "sweep"])]
+    reshard: bool,
     /// Measure only SET and GET, over TLS. The servers get this certificate and this key.
     #[arg(long, num_args = 2, value_names = ["CERT", "KEY"], conflicts_with = "atomic", action = clap::ArgAction::Set)]
     tls: Vec<PathBuf>,
@@ -41,7 +46,8 @@ pub(crate) struct Bench {
     requests: u64,
     /// Number of keys that these requests use, and of members in the large sorted set. The large hash has
     /// three times as many fields.
-    #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u64).range(1..=100_000_000))]
+    #[arg(long, default_value_t = 1_000_000, default_value_if("reshard", "true", "200000"),
+          value_parser = clap::value_parser!(u64).range(1..=100_000_000))]
     keys: u64,
     /// Number of slots that move, with 60 keys each.
     #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u16).range(1..=8000))]
@@ -69,6 +75,17 @@ fn all(args: &Bench) -> io::Result<()> {
     let mut contestants = vec![Contestant::slotproof(&std::env::current_exe()?)?];
     for program in &args.against {
         contestants.push(Contestant::compatible(program)?);
+    }
+    if args.reshard {
+        let sizes = (args.rounds, args.keys, args.slots);
+        let report =
+            reshard::compare(&std::env::current_exe()?, &contestants[1..], sizes, |text| out::passing(text))?;
+        out::passed();
+        match args.json {
+            true => out::line(serde_json::to_string_pretty(&report)?),
+            false => table_of_reshards(&report),
+        }
+        return Ok(());
     }
     if args.atomic {
         let plan = atomic::Plan::new(args.rounds, args.keys, args.slots);
@@ -109,6 +126,30 @@ fn all(args: &Bench) -> io::Result<()> {
         Some(path) => std::fs::write(path, chart(&report))
             .map_err(|e| io::Error::new(e.kind(), format!("{}: {e}", path.display()))),
         None => Ok(()),
+    }
+}
+
+/// Prints the medians of both programs, and how many times as fast this tool is.
+fn table_of_reshards(report: &reshard::Report) {
+    for row in &report.rows {
+        let reshard::Row { server, slots, keys_in_slot, round_trip_ms, tool, program, .. } = row;
+        out::line(format_args!(
+            "{} {}: {slots} slots of {keys_in_slot} keys, round trips of {round_trip_ms:.2} ms",
+            server.name, server.version
+        ));
+        out::line(format_args!("    {:<24} {:>10} {:>12} {:>8}", "", "slotproof", "own program", "better"));
+        let keys = f64::from(*slots) * *keys_in_slot as f64;
+        for (name, figures, factor) in [
+            ("whole command, s", [tool.command, program.command], program.command / tool.command),
+            (
+                "keys/s while they move",
+                [keys / tool.moving, keys / program.moving],
+                program.moving / tool.moving,
+            ),
+        ] {
+            let [tool, program] = figures.map(number);
+            out::line(format_args!("    {name:<24} {tool:>10} {program:>12} {factor:>7.2}x"));
+        }
     }
 }
 

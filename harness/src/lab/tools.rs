@@ -74,6 +74,12 @@ pub fn run<A: AsRef<OsStr>>(program: &str, args: &[A], input: &str, limit: Durat
     Err(io::Error::new(io::ErrorKind::TimedOut, format!("{program} did not end in {limit:?}: {said}")))
 }
 
+/// Returns the name of the client program that comes with a server.
+pub(crate) fn cli_name(server: &std::path::Path) -> &'static str {
+    let is_valkey = server.file_name().is_some_and(|name| name.to_string_lossy().starts_with("valkey"));
+    if is_valkey { "valkey-cli" } else { "redis-cli" }
+}
+
 /// Runs `redis-cli` with these arguments and this input.
 ///
 /// # Errors

@@ -8,7 +8,9 @@ pub mod atomic;
 mod chart;
 mod large;
 mod moves;
+mod relay;
 mod requests;
+pub mod reshard;
 mod sweep;
 mod tls;
 

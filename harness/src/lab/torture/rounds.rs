@@ -2,7 +2,6 @@
 //! with longer pauses than a single cluster does.
 
 use std::io;
-use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -37,10 +36,4 @@ pub(super) fn within(limit: Duration, fact: impl Fn() -> io::Result<bool>) -> bo
         std::thread::sleep(PAUSE);
     }
     true
-}
-
-/// Returns the name of the client program that comes with a server.
-pub(super) fn cli_name(server: &Path) -> &'static str {
-    let is_valkey = server.file_name().is_some_and(|name| name.to_string_lossy().starts_with("valkey"));
-    if is_valkey { "valkey-cli" } else { "redis-cli" }
 }

@@ -11,7 +11,7 @@ use super::points::Point;
 use super::starts::Start;
 use super::subjects::Subject;
 use crate::lab::cluster::{Cluster, Program};
-use crate::lab::torture::rounds::cli_name;
+use crate::lab::tools::cli_name;
 
 pub(super) const NODE_TIMEOUT_MS: u64 = 2000;
 pub(super) const TIME_LIMIT_S: u64 = 30;

@@ -12,7 +12,7 @@ use super::MOVER_LOG;
 use super::nodes::ENTRY;
 use crate::lab::cluster::{Cluster, PATIENCE, Process};
 use crate::lab::tools;
-use crate::lab::torture::rounds::cli_name;
+use crate::lab::tools::cli_name;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub(super) enum Mover {
