@@ -52,6 +52,13 @@ fn read_bytes(path: &Path, max_bytes: usize) -> io::Result<Vec<u8>> {
 /// Returns the files with this extension below a directory, sorted by path. Symbolic links are
 /// followed, and a directory that several of them lead to is read once.
 pub(crate) fn files_below(directory: &Path, extension: &str) -> io::Result<Vec<PathBuf>> {
+    let mut found = all_files_below(directory)?;
+    found.retain(|path| path.extension().is_some_and(|it| it == extension));
+    Ok(found)
+}
+
+/// Like [`files_below`], for all files.
+pub(crate) fn all_files_below(directory: &Path) -> io::Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     let mut visited = BTreeSet::new();
     let mut entries = 0;
@@ -74,8 +81,7 @@ pub(crate) fn files_below(directory: &Path, extension: &str) -> io::Result<Vec<P
                 Ok(metadata) if metadata.is_dir() => open.push((path, depth + 1)),
                 // Opening a named pipe or a device may block for ever.
                 Ok(metadata) if !metadata.is_file() => {}
-                _ if path.extension().is_some_and(|e| e == extension) => found.push(path),
-                _ => {}
+                _ => found.push(path),
             }
         }
     }

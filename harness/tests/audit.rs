@@ -305,6 +305,37 @@ fn tool_says(words: &[&str]) -> io::Result<Output> {
     run(&tool().to_string_lossy(), &[&["audit"], words].concat(), "", Duration::from_secs(120))
 }
 
+#[test]
+#[ignore = "slow"]
+fn the_severity_that_fails_can_be_chosen() -> io::Result<()> {
+    type Change = fn(&mut Vec<Fake>);
+    let changes: [(&str, Change); 4] = [
+        ("notice", |nodes| nodes[0].info = "redis_version:7.0.15\r\n"),
+        ("warning", |nodes| drop(nodes.pop())),
+        ("error", |nodes| nodes[0].answers.push(("DBSIZE", "-NOPERM no\r\n"))),
+        ("critical", |nodes| nodes[0].answers.push(("CLUSTER INFO", "$20\r\ncluster_state:fail\r\n\r\n"))),
+    ];
+    std::thread::scope(|scope| {
+        for (rank, (severity, change)) in changes.into_iter().enumerate() {
+            let mut nodes = healthy();
+            change(&mut nodes);
+            let entry = play(&nodes)?;
+            let options = changes.iter().map(|it| Some(it.0)).enumerate().chain([(1, None)]);
+            for (least, option) in options.filter(|(least, _)| (rank..=rank + 1).contains(least)) {
+                let entry = entry.clone();
+                scope.spawn(move || {
+                    let option = option.into_iter().flat_map(|it| ["--fail-on", it]);
+                    let out = tool_says(&Vec::from_iter([&entry, "--json"].into_iter().chain(option)))
+                        .expect("it ran");
+                    assert!(out.stdout.contains(&format!("\"severity\": \"{severity}\"")), "{}", out.text());
+                    assert_eq!(out.status.code(), Some(i32::from(rank >= least)), "{least}: {}", out.text());
+                });
+            }
+        }
+        Ok(())
+    })
+}
+
 /// Returns the kinds of findings in the JSON output of the tool.
 fn kinds_of(out: &Output) -> Vec<String> {
     let report: Value = serde_json::from_str(&out.stdout).expect("JSON");

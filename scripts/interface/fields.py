@@ -16,6 +16,7 @@ OUTPUTS = {
     "audit": ("Audit", "admin/audit/migrations.rs"),
     "bench": ("Report", "lab/bench/mod.rs"),
     "bench --atomic": ("Report", "lab/bench/atomic.rs"),
+    "bench --reshard": ("Report", "lab/bench/reshard.rs"),
     "check": ("Json", "cli/spread/mod.rs"),
     "check --compare": ("Vec<Column>", "cli/table.rs"),
     "plan": ("Report", "admin/planner/report.rs"),
@@ -31,6 +32,8 @@ SWITCHED = {
     "after": "Run",
 }
 WRITTEN_AS = {"Run": "Fields"}
+# Like WRITTEN_AS, for a name that several types have.
+WRITTEN_IN_FOLDER_AS = {("audit", "Finding"): "FindingFields"}
 NAMES_OF = {"under_both_names": ["stale_headers", "d"]}
 
 ALWAYS, NOT_NULL, VALUE = "always present", "never null", "value "
@@ -101,7 +104,8 @@ class Types:
         """Returns the nearest type with this name, in the crate from which the file imports it."""
         is_of_model = re.search(rf"^use slotproof_model::[^;]*\b{name}[,;}}]", self.sources[file], re.MULTILINE)
         place = ["model"] if is_of_model else file.removesuffix(".rs").split("/")
-        named = [item for item in self.items if item.name == WRITTEN_AS.get(name, name)]
+        written = WRITTEN_IN_FOLDER_AS.get((file.split("/")[-2], name), WRITTEN_AS.get(name, name))
+        named = [item for item in self.items if item.name == written]
         nearness = [len(commonprefix([place, item.file.removesuffix(".rs").split("/")])) for item in named]
         if not named or nearness.count(max(nearness)) > 1:
             raise ValueError(f"fields.py cannot tell which type {name} is in {file}")

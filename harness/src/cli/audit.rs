@@ -4,7 +4,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
-use slotproof::admin::audit::{Level, audit_saved, audit_with_migrations, kinds};
+use slotproof::admin::audit::{Level, Severity, audit_saved, audit_with_migrations, kinds};
 use slotproof::report::check::limits;
 
 use super::entry::{Files, Login};
@@ -12,8 +12,8 @@ use super::out;
 
 const STATUSES: &str = "\
 Exit status:
-  0  nothing was found
-  1  something was found
+  0  no finding has the severity of --fail-on or a higher one
+  1  such a finding was made
   2  wrong arguments, a file cannot be read, or the node does not answer";
 
 /// Read every node of a cluster and report what is wrong. Nothing is changed.
@@ -26,7 +26,8 @@ Exit status:
 #[command(after_help = STATUSES)]
 pub(crate) struct Audit {
     /// A node of the cluster: host:port, host port, or a URL such as rediss://user:password@host:port.
-    #[arg(num_args = 1..=2, value_name = "HOST:PORT", conflicts_with = "file")]
+    /// After --file, further files or folders.
+    #[arg(num_args = 1.., value_name = "HOST:PORT")]
     entry: Vec<String>,
     #[command(flatten)]
     files: Files,
@@ -39,6 +40,14 @@ pub(crate) struct Audit {
     /// several times, or with commas.
     #[arg(long, value_name = "KIND", value_delimiter = ',', value_parser = kind)]
     ignore: Vec<String>,
+    /// The least severity that makes the exit status 1. notice: known bugs of a version. warning: a
+    /// failure would do more harm than necessary. error: something is wrong. critical: clients are
+    /// refused, or keys are at stake.
+    #[arg(long, value_name = "SEVERITY", default_value_t = Severity::Warning)]
+    fail_on: Severity,
+    /// List each known bug of the servers' versions.
+    #[arg(long)]
+    verbose: bool,
     /// How long a node may take for one reply, like 10s. A node that takes longer is reported as a
     /// problem.
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = limits::duration)]
@@ -47,8 +56,9 @@ pub(crate) struct Audit {
 
 pub(crate) fn run(args: &Audit) -> ExitCode {
     let entry = args.entry.join(":");
-    let audit = args.files.read(&entry).and_then(|saved| match saved {
+    let audit = args.files.read_with(&args.entry).and_then(|saved| match saved {
         Some(views) => audit_saved(&views),
+        None if args.entry.len() > 2 => Err(std::io::Error::other("name one node: host:port, or host port")),
         None => audit_with_migrations(&entry, &args.login.access(args.timeout.max(Duration::from_secs(1)))?),
     });
     let mut audit = match audit {
@@ -60,6 +70,7 @@ pub(crate) fn run(args: &Audit) -> ExitCode {
     };
     audit.report.findings.retain(|finding| !args.ignore.iter().any(|name| name == finding.kind));
     match args.json {
+        false if args.verbose => out::line(format_args!("{audit:#}")),
         false => out::line(&audit),
         true => match serde_json::to_string_pretty(&audit) {
             Ok(text) => out::line(text),
@@ -69,7 +80,8 @@ pub(crate) fn run(args: &Audit) -> ExitCode {
             }
         },
     }
-    if audit.report.findings.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    let fails = audit.report.findings.iter().any(|finding| finding.severity() >= args.fail_on);
+    if fails { ExitCode::FAILURE } else { ExitCode::SUCCESS }
 }
 
 /// Describes a kind of finding, for `slotproof explain`.
@@ -77,8 +89,11 @@ pub(super) fn explain(name: &str) -> Option<String> {
     let about = kinds().into_iter().find(|about| about.name.eq_ignore_ascii_case(name))?;
     let level = if about.level == Level::Fault { "problem" } else { "risk" };
     let mut text = format!(
-        "{}, a {level} that slotproof audit reports\n\n{}\n\nTo do: {}.\n",
-        about.name, about.meaning, about.remedy
+        "{}, a {level} that slotproof audit reports with the severity {}\n\n{}\n\nTo do: {}.\n",
+        about.name,
+        about.severity(),
+        about.meaning,
+        about.remedy
     );
     let related = [about.properties, about.hazards].concat();
     if !related.is_empty() {

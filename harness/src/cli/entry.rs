@@ -115,21 +115,34 @@ impl Entry {
 #[derive(Args, Debug)]
 pub(super) struct Files {
     /// Connect to no node, and read saved CLUSTER NODES or nodes.conf of one or several nodes from this
-    /// file, or from standard input with -. May be given several times.
+    /// file or folder, or from standard input with -. May be given several times. An audit also takes
+    /// the output of --cluster check.
     #[arg(long, value_name = "FILE", global = true)]
     file: Vec<PathBuf>,
 }
 
 impl Files {
+    /// Like [`Self::read`], for the words of a command that names no node beside files. A shell makes
+    /// such words of `--file *.conf`.
+    pub(super) fn read_with(&self, words: &[String]) -> io::Result<Option<SavedViews>> {
+        if self.file.is_empty() {
+            return self.read(words.first().filter(|it| Path::new(it).is_file()).unwrap_or(&words.join(":")));
+        }
+        if let Some(node) = words.iter().find(|it| split_address(it).is_some() && !Path::new(it).exists()) {
+            return Err(io::Error::other(format!(
+                "name the node {node}, or saved views with --file, but not both"
+            )));
+        }
+        Self { file: self.file.iter().cloned().chain(words.iter().map(PathBuf::from)).collect() }.read("")
+    }
+
     /// Reads the files. Returns `None` if there are none, so that the node at `entry` is to be asked.
     pub(super) fn read(&self, entry: &str) -> io::Result<Option<SavedViews>> {
         if entry.is_empty() && self.file.is_empty() {
             return Err(io::Error::other("name a node as HOST:PORT, or saved views with --file"));
         }
         if split_address(entry).is_none() && Path::new(entry).is_file() {
-            return Err(io::Error::other(format!(
-                "{entry:?} is not an address: write --file before each file"
-            )));
+            return Err(io::Error::other(format!("{entry:?} is not an address: write --file before it")));
         }
         let mut views = SavedViews::default();
         for path in &self.file {

@@ -17,6 +17,8 @@ use crate::admin::resp::Value;
 
 /// The greatest number of addresses that are tried for one node.
 const MAX_FOR_NODE: usize = 4;
+/// The length of the longest host name.
+const MAX_HOST: usize = 255;
 /// The host that a node names if it prefers hostnames, and knows none.
 const NO_HOSTNAME: &str = "?";
 
@@ -73,7 +75,7 @@ fn visit((id, host, port): &Endpoint, access: &Access) -> Found {
             Found::Nothing(format!("another node answers there, {}", short(&String::from_utf8_lossy(&name))))
         }
         Ok(other) => Found::Unknown(format!("CLUSTER MYID: {}", refusal(&other))),
-        Err(e) => Found::Nothing(short(&e.to_string())),
+        Err(e) => Found::Nothing(short(e.to_string().trim_start_matches(&format!("{host}:{port}: ")))),
     }
 }
 
@@ -104,7 +106,7 @@ pub(super) fn examine(survey: &Survey, facts: &AllFacts, findings: &mut Findings
     let found = side_by_side(tried.clone(), limit, move |endpoint| visit(&endpoint, &access));
     for (endpoint @ (id, host, port), found) in tried.iter().zip(found) {
         let (teller, node) = (tellers[endpoint].address(), survey.called(id));
-        let address = format!("{}:{port}", short(host));
+        let address = format!("{}:{port}", String::from_iter(host.chars().take(MAX_HOST)));
         match found.unwrap_or_else(|| Found::Nothing("no reply in time".into())) {
             Found::TheNode => {}
             Found::Unknown(why) => {

@@ -92,9 +92,6 @@ impl Facts {
         facts.refused.extend(
             [&reading.info, &reading.cluster].into_iter().filter_map(|told| told.as_ref().err().cloned()),
         );
-        if let Some(db) = reading.info.as_ref().ok().and_then(Info::further_database) {
-            facts.refused.push(format!("it has keys in database {db}, and only database 0 was examined"));
-        }
         let jobs = member.peer.jobs_given(member.id, &reading)?;
         facts.jobs = facts.told(jobs);
         facts.endpoints = facts.told(addresses::read(member)?).unwrap_or_default();
@@ -107,8 +104,8 @@ impl Facts {
             Value::Error(e) => facts.refuse("DBSIZE", &e),
             _ => facts.refuse("DBSIZE", "an answer that is no number"),
         }
-        // DBSIZE of Redis 8.4 may leave out keys that the node hides.
-        let all = reading.info.as_ref().map_or(0, Info::keys);
+        // DBSIZE of Redis 8.4 may leave out keys that the node hides, and it counts one database.
+        let all = reading.info.as_ref().map_or(0, Info::keys_of_all_databases);
         facts.keys = facts.keys.map(|keys| keys.max(all));
         facts.reading = reading;
         if member.is_master() && facts.keys != Some(0) {

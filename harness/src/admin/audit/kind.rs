@@ -240,7 +240,7 @@ impl Kind {
             Self::RefusedRequest => (
                 "refused-request",
                 Fault,
-                "A node refused a request of this audit, or has keys outside database 0. So the report is not complete.",
+                "A node refused a request of this audit, so the report is not complete.",
                 &[],
                 &[],
                 "Allow the user of the audit the commands INFO, PING, DBSIZE, CLUSTER, CONFIG GET, MULTI and EXEC",

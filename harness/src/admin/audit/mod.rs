@@ -12,6 +12,7 @@ mod migrations;
 mod ready;
 mod report;
 mod saved;
+mod severity;
 mod shards;
 mod slots;
 pub(crate) mod versions;
@@ -26,6 +27,7 @@ pub use kind::{About, Kind, Level, kinds};
 pub use migrations::{Audit, Migration, MigrationStatus};
 pub use report::{Detail, Finding, Report};
 pub use saved::audit_saved;
+pub use severity::Severity;
 
 use crate::admin::manager::{AGREEMENT, Survey, followers, replicas};
 use crate::admin::reshard::Access;

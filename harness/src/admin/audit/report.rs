@@ -3,19 +3,22 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 
 use super::facts::AllFacts;
 use super::kind::{About, Kind, Level, kinds};
 use super::meanings;
+use super::severity::Severity;
 use crate::admin::manager::shell::quote;
-use crate::admin::manager::{SavedViews, Survey};
+use crate::admin::manager::{SavedViews, Survey, counted};
 use crate::report::check::property_in_words;
 use crate::text::wrapped_under;
 
 /// At most `MAX_DETAILS` cases of a finding are kept, and at most `MAX_SHOWN` are printed as text.
 pub(super) const MAX_DETAILS: usize = 1000;
 pub(super) const MAX_SHOWN: usize = 10;
+/// A case with more known bugs than this only counts them, unless it is printed with `{:#}`.
+const MAX_BUGS: usize = 3;
 
 /// One case of a finding.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -46,7 +49,7 @@ impl Detail {
 }
 
 /// All cases of one kind.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug)]
 pub struct Finding {
     /// The name of its kind.
     pub kind: &'static str,
@@ -64,6 +67,36 @@ pub struct Finding {
     pub count: usize,
     /// The cases, of which at most 1000 are kept.
     pub details: Vec<Detail>,
+}
+
+impl Finding {
+    /// Returns how urgent it is.
+    pub fn severity(&self) -> Severity {
+        Severity::of(self.kind, self.level)
+    }
+}
+
+/// A finding in JSON. [`Finding`] is released, so it cannot get the severity as a field.
+#[derive(Serialize)]
+struct FindingFields<'a> {
+    kind: &'a str,
+    level: Level,
+    severity: Severity,
+    meaning: &'a str,
+    properties: &'a [&'static str],
+    hazards: &'a [&'static str],
+    remedy: &'a str,
+    count: usize,
+    details: &'a [Detail],
+}
+
+impl Serialize for Finding {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let Self { kind, level, meaning, properties, hazards, remedy, count, details } = self;
+        let (level, severity, count) = (*level, self.severity(), *count);
+        FindingFields { kind, level, severity, meaning, properties, hazards, remedy, count, details }
+            .serialize(serializer)
+    }
 }
 
 /// Returns addresses as part of a sentence: at most five, and the number of the others.
@@ -149,8 +182,14 @@ impl fmt::Display for Finding {
             Level::Risk => "RISK",
         };
         writeln!(f, "[{level}] {}: {}", self.kind, self.meaning)?;
+        let is_short = !f.alternate() && self.details.iter().any(|detail| detail.hazards.len() > MAX_BUGS);
         for detail in self.details.iter().take(MAX_SHOWN) {
-            let line = format!("    - {}", detail.text);
+            let line = match detail.text.split_once(": ").filter(|_| is_short) {
+                Some((server, _)) => {
+                    format!("    - {server}: {}; --verbose lists them", counted(detail.hazards.len(), "bug"))
+                }
+                None => format!("    - {}", detail.text),
+            };
             // A list of known bugs takes several lines. Other cases stay on one, for grep.
             let text = if detail.hazards.is_empty() { line } else { wrapped_under(&[line], 6) };
             writeln!(f, "{text}")?;
@@ -166,8 +205,10 @@ impl fmt::Display for Finding {
             let titles = Vec::from_iter(self.hazards.iter().map(|code| meanings::hazard(code)));
             writeln!(f, "{}", wrapped_under(&[format!("    Related hazards: {}.", titles.join("; "))], 6))?;
         }
+        writeln!(f, "    Severity: {}.", self.severity())?;
         writeln!(f, "    To do: {}.", self.remedy)?;
-        let names: Vec<&str> = self.properties.iter().chain(&self.hazards).copied().collect();
+        let hazards = self.hazards.iter().filter(|_| !is_short);
+        let names: Vec<&str> = self.properties.iter().chain(hazards).copied().collect();
         if names.is_empty() { Ok(()) } else { writeln!(f, "    Read: slotproof explain {}", names.join(" ")) }
     }
 }
@@ -202,7 +243,8 @@ impl Report {
             writeln!(f, "{}\n", notes.join("\n"))?;
         }
         for finding in findings {
-            writeln!(f, "{finding}")?;
+            fmt::Display::fmt(finding, f)?;
+            writeln!(f)?;
         }
         let count = |level| findings.iter().filter(|f| f.level == level).count();
         match (count(Level::Fault), count(Level::Risk)) {

@@ -13,7 +13,7 @@ use super::jobs::{Job, Jobs, shown};
 use super::newcomer::left_unfinished;
 use super::shell::quote;
 use super::survey::{Member, Survey, ranges_text, set_of};
-use super::{AGREEMENT, Console, failed, masterless, misplaced, replicas, within};
+use super::{AGREEMENT, Console, failed, masterless, misplaced, replicas, unnamed_node, within};
 use crate::admin::reshard::Access;
 
 /// What is wrong with a cluster.
@@ -64,6 +64,7 @@ impl OpenSlot {
     pub(crate) fn story(&self, survey: &Survey) -> String {
         let called = |id: &NodeId| survey.called(id);
         if survey.is_saved() {
+            let called = |id: &NodeId| if *id == unnamed_node() { "another node".into() } else { called(id) };
             let gives = self
                 .migrating
                 .iter()
@@ -140,13 +141,10 @@ impl Health {
     /// Examines a survey without asking any node. The keys of open slots are not counted.
     pub fn seen(survey: &Survey) -> Self {
         let open = open_slots(survey);
-        let mut shared = BTreeMap::new();
-        for slot in 0..SLOTS {
-            let owners = survey.claimants(slot);
-            if owners.len() > 1 {
-                shared.insert(slot, owners);
-            }
-        }
+        let mut claimed = set_of([]);
+        let again = survey.masters().flat_map(|m| m.slots.iter()).filter(|slot| !claimed.insert(*slot));
+        let shared = BTreeSet::from_iter(again.map(u16::from));
+        let shared = shared.into_iter().map(|slot| (slot, survey.claimants(slot))).collect();
         let (mut disagreements, mut strangers) = (Vec::new(), Vec::new());
         for viewer in survey.viewers() {
             let seen: BTreeMap<_, _> = viewer.view.iter().map(|n| (n.id, n)).collect();
@@ -332,7 +330,10 @@ fn summary(console: &mut dyn Console, survey: &mut Survey) -> io::Result<()> {
         let replicas = survey.replicas_of(&survey.members[i].id);
         let member = &mut survey.members[i];
         if member.is_master() {
-            let own = member.peer.count(&["DBSIZE"])?;
+            let mut own = 0usize;
+            for database in member.peer.databases()? {
+                own = own.saturating_add(member.peer.in_database(database, |it| it.count(&["DBSIZE"]))?);
+            }
             (keys, masters) = (own.saturating_add(keys), masters + 1);
             let (address, short, slots) = (member.address(), &member.id.as_str()[..8], member.slots.len());
             console.say(format_args!(

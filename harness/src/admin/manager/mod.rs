@@ -33,6 +33,7 @@ pub(crate) mod sightings;
 mod strangers;
 mod survey;
 pub(crate) mod troubles;
+mod work;
 
 use std::fmt;
 use std::io;
@@ -51,10 +52,13 @@ pub(crate) use newcomer::{Newcomer, left_unfinished};
 pub use plan::{Transfer, balance, portions};
 pub use refusal::{WayOn, doubt, is_doubt};
 pub use saved::SavedViews;
+pub(crate) use saved::unnamed_node;
 pub use shell::quote;
 pub(crate) use strangers::{bus_port, introduce};
 pub use survey::{Absent, Member, Seen, Survey};
 pub(crate) use survey::{enter, ranges_text, set_of};
+pub use work::Work;
+pub(crate) use work::{bytes, duration};
 
 // The released paths.
 pub use crate::admin::operate::{Create, add_node, create, del_node, failover};
@@ -99,6 +103,9 @@ pub trait Console {
 
     /// Reports progress of a slot that moves.
     fn progress(&mut self, at: &Progress<'_>);
+
+    /// Reports how far the whole of long work has come, up to several hundred times a second.
+    fn advance(&mut self, _: &Work<'_>) {}
 
     /// Reports progress of a job of an atomic migration, several times a second.
     fn job_progress(&mut self, _: &JobProgress<'_>) {}

@@ -1,7 +1,8 @@
-//! A survey from saved replies to CLUSTER NODES and from copies of `nodes.conf`.
+//! A survey from saved replies to CLUSTER NODES, copies of `nodes.conf`, or the output of `--cluster check`.
 //!
 //! **No address of such a text is dialled**: the peers of its survey cannot connect.
 
+mod checked;
 mod pasted;
 mod slots;
 mod words;
@@ -13,13 +14,21 @@ use std::path::Path;
 
 use slotproof_model::{Flags, NodeId, Saved};
 
+use self::checked::Checked;
+pub(crate) use self::checked::unnamed_node;
 use super::survey::{Member, Pool, Seen, Survey, set_of};
 use super::{counted, failed};
 use crate::admin::reshard::limits::MAX_TEXT;
 use crate::admin::reshard::{Access, Origin, Peer};
+use crate::input::{all_files_below, read_pasted};
 
 /// The greatest number of nodes. Each gets a view, so the memory grows with the square of this number.
 const MAX_NODES: usize = 1024;
+/// The greatest number of lines of one text. Its 8 MiB hold fewer, unless lines have under 17 bytes.
+const MAX_LINES: usize = 500_000;
+const NO_VIEW: &str = "it has no line of CLUSTER NODES or nodes.conf, and no output of --cluster check";
+/// The endings of files in a folder that have no view, or an outdated one.
+const OTHER_FILES: [&str; 6] = [".rdb", ".aof", ".log", ".durable", ".reports", ".trace"];
 
 /// What one or several nodes have said about their cluster at some earlier time.
 #[derive(Clone, Debug, Default)]
@@ -27,6 +36,7 @@ pub struct SavedViews {
     views: Vec<Saved>,
     /// The number of views that a later one of the same node has replaced.
     replaced: usize,
+    checked: Option<Checked>,
 }
 
 impl SavedViews {
@@ -34,25 +44,62 @@ impl SavedViews {
     /// them. Of several views of one node, the last counts.
     ///
     /// # Errors
-    /// When the text has no view, or a line of a node is damaged or ambiguous.
+    /// When the text has neither a view nor the output of `--cluster check`, or a line of a node is
+    /// damaged or ambiguous.
     pub fn add(&mut self, text: &str) -> io::Result<()> {
-        for view in pasted::views(text).map_err(failed)? {
+        if self.add_any(text)? { Ok(()) } else { Err(failed(NO_VIEW)) }
+    }
+
+    /// Like [`Self::add`]. Returns false if the text says nothing about a cluster.
+    fn add_any(&mut self, text: &str) -> io::Result<bool> {
+        let breaks = text.matches('\n').count().max(text.matches('\r').count()) + text.matches("\\n").count();
+        if breaks > MAX_LINES {
+            return Err(failed(format!("it has more than {MAX_LINES} lines, which is the limit")));
+        }
+        let words = words::split(text);
+        let views = pasted::views(&words).map_err(failed)?;
+        // A damaged check must not hide the views beside it.
+        let checked = Checked::read(&words)
+            .or_else(|why| if views.is_empty() { Err(failed(why)) } else { Ok(None) })?;
+        let has_any = checked.is_some() || !views.is_empty();
+        self.checked = checked.or(self.checked.take());
+        for view in views {
             match self.views.iter().position(|known| known.me == view.me) {
                 Some(known) => (self.views[known], self.replaced) = (view, self.replaced + 1),
                 None if self.views.len() == MAX_NODES => return Err(too_many()),
                 None => self.views.push(view),
             }
         }
-        Ok(())
+        Ok(has_any)
     }
 
-    /// Like [`Self::add`], for a file.
+    /// Like [`Self::add`], for a file, or for all files below a folder that have views.
     ///
     /// # Errors
     /// Also when the file cannot be read, or has more than 8 MiB.
     pub fn add_file(&mut self, path: &Path) -> io::Result<()> {
-        let added = crate::input::read_pasted(path, MAX_TEXT).and_then(|text| self.add(&text));
-        added.map_err(|e| io::Error::new(e.kind(), format!("{}: {e}", path.display())))
+        let named = |path: &Path, e: io::Error| io::Error::new(e.kind(), format!("{}: {e}", path.display()));
+        let mut files = vec![path.to_path_buf()];
+        if path.is_dir() {
+            files = all_files_below(path).map_err(|e| named(path, e))?;
+            files.retain(|file| !OTHER_FILES.iter().any(|ending| file.to_string_lossy().ends_with(ending)));
+        }
+        let mut has_any = false;
+        for file in files {
+            has_any |= read_pasted(&file, MAX_TEXT)
+                .and_then(|text| self.add_any(&text))
+                .map_err(|e| named(&file, e))?;
+        }
+        if has_any { Ok(()) } else { Err(named(path, failed(NO_VIEW))) }
+    }
+
+    /// Returns whether a `--cluster check` has found that the views differ, and the addresses to which it
+    /// could not connect.
+    pub(crate) fn found_by_check(&self) -> (bool, impl Iterator<Item = &String>) {
+        (
+            self.checked.as_ref().is_some_and(|it| it.has_disagreement),
+            self.checked.iter().flat_map(|it| &it.silent),
+        )
     }
 
     /// Returns the views, in the order of the text.
@@ -61,8 +108,12 @@ impl SavedViews {
     }
 
     /// Returns the survey in which the node `entry` comes first, or else the node of the first view. A node
-    /// without a view of its own is absent if a view marks it as failed.
+    /// without a view of its own is absent if a view marks it as failed, or if several views suspect it and none
+    /// differs. Without a majority of masters, no node ever marks it.
     pub(crate) fn survey(&self, entry: Option<&str>) -> io::Result<Survey> {
+        if let Some(checked) = self.checked.as_ref().filter(|_| self.views.is_empty()) {
+            return Ok(checked.survey());
+        }
         let (pool, mut members) = (Pool::default(), Vec::new());
         for view in &self.views {
             members.push(Member::of(view.clone(), self.peer(&view.me, Origin::Saved), &pool)?);
@@ -77,7 +128,9 @@ impl SavedViews {
         lines.retain(|id, _| members.iter().all(|member| member.id != *id));
         let (mut newest, mut silent) = (Vec::new(), Vec::new());
         for all in lines.values() {
-            match all.iter().find(|(_, seen)| seen.flags.any(Flags::FAIL.with(Flags::NOADDR))) {
+            let is_suspected = all.len() > 1 && all.iter().all(|(_, seen)| seen.flags.any(Flags::PFAIL));
+            match all.iter().find(|(_, seen)| is_suspected || seen.flags.any(Flags::FAIL.with(Flags::NOADDR)))
+            {
                 Some(&(by, seen)) => {
                     let why =
                         format!("{} has the flags {} in the view of {}", seen.at(), seen.flags, by.address());
@@ -89,7 +142,7 @@ impl SavedViews {
         // An outdated view must not make a second owner of a node that has claimed nothing itself.
         newest.sort_by_key(|(_, seen)| Reverse(seen.epoch));
         let mut taken = set_of(members.iter().flat_map(|it| it.slots.iter().map(u16::from)));
-        let described = Vec::from_iter(newest.into_iter().map(|(by, seen)| {
+        let mut described = Vec::from_iter(newest.into_iter().map(|(by, seen)| {
             // A replica of Valkey repeats the marks of its master.
             let replicas = || members.iter().filter(|it| it.master == Some(seen.id));
             Member {
@@ -104,6 +157,9 @@ impl SavedViews {
                 peer: self.peer(&seen.id, Origin::Described),
             }
         }));
+        if let Some(checked) = &self.checked {
+            described.iter_mut().for_each(|member| checked.mark(member));
+        }
         members.extend(described);
         let mut survey = Survey::of(String::new(), Access::default(), members, silent);
         let first = entry.map_or(survey.members.first(), |name| survey.find(name));
@@ -130,7 +186,11 @@ impl SavedViews {
     /// Returns what these views cannot tell about the nodes of their survey, as parts of sentences.
     pub(crate) fn gaps(&self, survey: &Survey) -> Vec<String> {
         let mut all = vec!["whether the text is whole and still true, and which nodes run".to_string()];
-        if let others @ 1.. = survey.members.len() - self.views.len() {
+        if self.views.is_empty() {
+            all.push(
+                "epochs, suspicions and how the views differ: CLUSTER NODES of each node shows these".into(),
+            );
+        } else if let others @ 1.. = survey.members.len() - self.views.len() {
             all.push(format!(
                 "the view and the open slots of {}: the views of other nodes are used instead",
                 counted(others, "node")

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use slotproof_model::{Flags, SLOTS, Saved, nodes_conf};
 
 use super::slots::{self, Reading};
-use super::words::{self, Gap, Word, is_id};
+use super::words::{Gap, Word, is_id};
 use crate::admin::reshard::short;
 
 /// The greatest number of lines over which one field is wrapped.
@@ -67,12 +67,9 @@ impl Line {
     }
 }
 
-/// Returns the views in a text. An error names the line and what to do.
-pub(super) fn views(text: &str) -> Result<Vec<Saved>, String> {
-    let lines = lines(&words::split(text))?;
-    if lines.is_empty() {
-        return Err("it has no line of CLUSTER NODES or nodes.conf".into());
-    }
+/// Returns the views among the words of a text. An error names the line and what to do.
+pub(super) fn views(words: &[Word]) -> Result<Vec<Saved>, String> {
+    let lines = lines(words)?;
     let (mut views, mut rest) = (Vec::new(), &lines[..]);
     while !rest.is_empty() {
         let (own, others) = rest.split_at(first_view(rest));
@@ -107,10 +104,21 @@ fn fields(words: &[Word], wanted: &[Field]) -> Option<(Vec<String>, usize)> {
     None
 }
 
+/// A quick test for a part of a node's line. Without it, each short line would be joined with the next
+/// ones in every possible way.
+fn may_begin_line(words: &[Word]) -> bool {
+    let mut near = words.iter().take(3 * MAX_PIECES).map(|word| word.text.as_bytes());
+    near.any(|word| word.contains(&b':') || matches!(word.first(), Some(b'c' | b'd' | b'v')))
+}
+
 fn lines(mut words: &[Word]) -> Result<Vec<Line>, String> {
     let (mut lines, mut after_text) = (Vec::<Line>::new(), true);
     while let [first, others @ ..] = words {
         let number = first.line;
+        if !may_begin_line(words) {
+            (words, after_text) = (others, true);
+            continue;
+        }
         if let Some((found, used)) = fields(words, &NODE) {
             if lines.len() == MAX_LINES {
                 return Err(format!("it has more than {MAX_LINES} lines of nodes, which is the limit"));
@@ -184,7 +192,7 @@ fn view(lines: &[Line]) -> Result<Saved, String> {
         text.extend(line.current_epoch.iter().map(|epoch| format!("vars currentEpoch {epoch}\n")));
     }
     let loaded =
-        nodes_conf::parse(text.as_bytes()).map_err(|e| match e.line.and_then(|n| lines.get(n - 1)) {
+        nodes_conf::parse_view(text.as_bytes()).map_err(|e| match e.line.and_then(|n| lines.get(n - 1)) {
             Some(line) => format!("line {}: {}", line.number, e.problem),
             None => {
                 format!("from line {} on, {}: paste the whole reply of a node", lines[0].number, e.problem)
