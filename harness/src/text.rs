@@ -6,6 +6,8 @@ use std::fmt::Write;
 
 /// The number of columns of a short answer.
 const WIDTH: usize = 100;
+/// A line with this beginning is a command. It is never broken, so that it can be copied.
+const COMMAND_INDENT: &str = "      ";
 
 /// Returns a text in which each control character but the line feed and the tab is written like
 /// `\u001b`. A carriage return before a line feed is left out. In a string of JSON the escapes stand
@@ -44,6 +46,10 @@ pub(crate) fn wrapped(lines: &[String]) -> String {
 pub(crate) fn wrapped_under(lines: &[String], indent: usize) -> String {
     let mut rows = Vec::new();
     for line in lines.iter().flat_map(|text| text.lines()) {
+        if line.starts_with(COMMAND_INDENT) {
+            rows.push(line.to_string());
+            continue;
+        }
         let mut words = line.split(' ');
         let mut row = words.next().unwrap_or_default().to_string();
         for word in words {

@@ -178,7 +178,7 @@ fn write_to_database_1(node: &Node, key: &str) -> io::Result<()> {
 
 #[test]
 #[ignore = "needs Valkey 9.1"]
-fn a_move_stops_when_a_client_begins_to_use_another_database() -> io::Result<()> {
+fn a_move_takes_along_a_database_that_a_client_begins_to_use() -> io::Result<()> {
     // The write comes while another slot is open, or just before the source sends new keys to the target.
     for (slot, moment) in [(0, MoveStep::Migrating), (1, MoveStep::Importing)] {
         let cluster = Cluster::start(3, &valkey(), &["--cluster-databases", "2"], false)?;
@@ -193,12 +193,11 @@ fn a_move_stops_when_a_client_begins_to_use_another_database() -> io::Result<()>
         let mut operator = Operator::connect(&source.address(), &Access::default())?;
         let to = cluster.nodes[1].id()?.parse().expect("a name");
         operator.bring(&[0], None, to, &mut observer)?;
-        let error = operator.bring(&[1], None, to, &mut observer).unwrap_err().to_string();
-        assert!(error.contains("now has keys in database 1"), "{error}");
-        let mut client = source.connect()?;
+        assert_eq!(operator.bring(&[1], None, to, &mut observer)?.keys, 1);
+        let mut client = cluster.nodes[1].connect()?;
         client.ask(&["SELECT", "1"])?;
         assert_eq!(client.ask(&["GET", &key])?.text().as_deref(), Some("kept"));
-        assert_eq!(operator.open_slots()?.len(), usize::from(slot));
+        assert!(operator.open_slots()?.is_empty());
     }
     Ok(())
 }

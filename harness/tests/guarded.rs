@@ -2,6 +2,8 @@
 
 mod broken;
 mod connections;
+mod databases;
+mod pace;
 
 use std::io;
 use std::ops::ControlFlow;
@@ -27,8 +29,12 @@ fn shows(node: &Node, request: &str, text: &str) -> io::Result<bool> {
 
 impl Stage {
     fn new(program: &Program, followed: usize) -> io::Result<Self> {
+        Self::with(program, followed, &[])
+    }
+
+    fn with(program: &Program, followed: usize, more: &[&str]) -> io::Result<Self> {
         let options = ["--repl-diskless-sync-delay", "0", "--enable-debug-command", "yes"];
-        let cluster = Cluster::start(4, program, &options, false)?;
+        let cluster = Cluster::start(4, program, &[&options, more].concat(), false)?;
         cluster.form(3)?;
         let nodes = &cluster.nodes;
         nodes[REPLICA].ask(&format!("CLUSTER REPLICATE {}", nodes[followed].id()?))?;

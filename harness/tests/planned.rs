@@ -4,6 +4,7 @@
 mod agreement;
 mod checks;
 mod conditions;
+mod risks;
 mod short;
 mod theorem;
 mod ways;
@@ -131,12 +132,14 @@ fn a_reshard_of_a_hundred_nodes_is_planned_in_time() -> io::Result<()> {
 }
 
 #[test]
-fn no_slot_moves_while_a_further_database_has_keys() -> io::Result<()> {
-    let entry =
-        described(3, &[], "valkey_version:9.1.2\r\ndb0:keys=5,expires=0\r\ndb2:keys=1,expires=0\r\n")?;
+fn no_slot_moves_to_a_node_that_refuses_a_database_with_keys() -> io::Result<()> {
+    let info = "valkey_version:9.1.2\r\ndb0:keys=5,expires=0\r\ndb2:keys=1,expires=0\r\n";
+    let (entry, _) = described_with(3, &[], info, |node, request| {
+        let reply = if node == 1 { "-ERR DB index is out of range\r\n" } else { "+OK\r\n" };
+        request.starts_with("SELECT").then(|| reply.into())
+    })?;
     let (from, to, why) = (id(0), id(1), "has keys in database 2");
     refused(&["reshard", &entry, "--from", &from, "--to", &to, "--slots", "1", "--yes", "--no-plan"], why);
-    refused(&["fix", &entry, "--yes"], why);
     for words in [&[&entry, "fix"][..], &[&entry, "reshard", "--from", &from, "--to", &to]] {
         let out = plan(words)?;
         assert!(out.status.code() == Some(2) && out.text().contains(why), "{}", out.text());
@@ -166,7 +169,8 @@ fn a_reshard_survives_the_end_of_its_source() -> io::Result<()> {
     }
     let out = planned(&[0], REDIS, &["--by", "redis-cli"])?;
     for part in [
-        "\nNOT SAFE against one crash: clients do not find keys until the cluster is repaired.",
+        "\nNOT SAFE against one crash: ",
+        "replaces it, a key can become unreachable (slotproof explain H11). Use slotproof cluster in place of redis-cli",
         "\n    Read: slotproof explain S6m H11\n",
         "\nEach of these remedies avoids a part of it",
         "\n    - Use slotproof cluster in place of redis-cli",
@@ -308,13 +312,19 @@ fn a_forced_failover_is_safe_only_if_the_master_is_down() -> io::Result<()> {
 #[test]
 #[ignore = "slow"]
 fn a_plan_names_masters_that_lose_keys_in_a_restart() -> io::Result<()> {
-    let volatile = planned(&[], OWN, &[])?;
+    let volatile =
+        planned(&[], "slotproof_version:0.1.0\r\naof_enabled:0\r\n", &["--migration", "key-by-key"])?;
     says(
         &volatile,
         &[
-            "SAFE against one crash, if a restart keeps the data:",
-            " and 2 other masters: `appendonly` is off",
+            "\nNOT SAFE against one crash: a key is lost",
+            " and 1 other node can lose all since the last snapshot: `appendonly` is off",
+            "3 of 3 masters can lose writes in a restart",
         ],
+    );
+    says(
+        &planned(&[], OWN, &[])?,
+        &["\nSAFE against one crash, if a restart keeps the data:", "is not shown"],
     );
     says(
         &planned(&[], "slotproof_version:0.1.0\r\naof_enabled:1\r\n", &["--migration", "key-by-key"])?,
@@ -416,16 +426,24 @@ fn moves_that_a_crash_makes_unsafe_are_refused() -> io::Result<()> {
     )
 }
 
+/// A refusal would make this cluster worse off than one without the replica.
 #[test]
 #[ignore = "needs redis-server 7.0"]
-fn moves_of_redis_that_a_crash_makes_unsafe_are_refused() -> io::Result<()> {
+fn a_guarded_move_names_its_risks_and_needs_no_consent() -> io::Result<()> {
     // The journal covers the end of the target, so here the source has the replica.
-    unsafe_moves_are_refused(
-        &Program::Redis,
-        [0, 1],
-        "clients do not find keys until the cluster is repaired",
-        "Set cluster-replica-no-failover to yes at",
-    )
+    let cluster = small(&Program::Redis)?;
+    let [from, to] = [0, 1].map(|n| cluster.nodes[n].address());
+    let words = ["reshard", &from, "--to", &to, "--ranges", "0", "--plan-time", PLAN_LIMIT, "--yes"];
+    says(
+        &done(&words)?,
+        &[
+            "NOT SAFE against one crash",
+            "CONFIG SET appendonly yes appendfsync always",
+            "a key can become unreachable (slotproof explain H48)",
+            "[OK] Moved 1 slot",
+        ],
+    );
+    Ok(())
 }
 
 /// Runs the commands that `plan fix` prints in a shell, with a password and with odd names of keys.

@@ -1,5 +1,7 @@
 //! Tests of `audit` and `plan` on saved CLUSTER NODES and `nodes.conf`.
 
+mod broken;
+
 use std::io;
 use std::net::TcpListener;
 
@@ -191,6 +193,62 @@ fn files_are_read_together_and_also_in_utf_16() -> io::Result<()> {
     let out = slotproof(&format!("audit --file {} --file -", file.path().display()), &view(0))?.success()?;
     says(&out, &["The cluster of 127.0.0.2:7000: 6 nodes", "the open slots of 4 nodes"]);
     assert!(slotproof(&format!("audit {}", file.path().display()), "")?.stderr.contains("write --file"));
+    Ok(())
+}
+
+#[test]
+fn a_folder_and_several_files_are_read_like_one_text() -> io::Result<()> {
+    let folder = tempfile::tempdir()?;
+    let path = |name: &str| folder.path().join(name);
+    std::fs::create_dir(path("7001"))?;
+    for (name, text) in [("one.txt", view(0)), ("7001/nodes.conf", view(1)), ("7001/old.log", view(2))] {
+        std::fs::write(path(name), text)?;
+    }
+    std::fs::write(path("ticket.md"), "The cluster is slow.")?;
+    let files = format!("{} {}", path("one.txt").display(), path("7001/nodes.conf").display());
+    for named in [files, folder.path().display().to_string()] {
+        says(&slotproof(&format!("audit --file {named}"), "")?.success()?, &["the open slots of 4 nodes"]);
+    }
+    Ok(())
+}
+
+#[test]
+fn a_host_name_may_have_any_legal_length() -> io::Result<()> {
+    let host = format!("{0}.{0}.{0}.{1}.", "h".repeat(63), "d".repeat(59));
+    let out = slotproof("audit --file -", &view(0).replace("127.0.0.", &host))?.success()?;
+    says(&out, &[&format!("The cluster of {host}1:7000: 6 nodes")]);
+    Ok(())
+}
+
+#[test]
+fn millions_of_lines_are_refused_before_they_are_read() {
+    let error = read(&"a\n".repeat(4_000_000)).expect_err("too many lines").to_string();
+    assert!(error.contains("more than 500000 lines"), "{error}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_plan_builds_no_further_worlds_when_its_time_is_over() -> io::Result<()> {
+    const MASTERS: usize = 200;
+    let line = |n: usize| {
+        let (myself, slots) = (if n == 0 { "myself," } else { "" }, [n, n + 1].map(|n| n * 16384 / MASTERS));
+        let address = format!("192.0.2.{}:7000@17000", n + 1);
+        format!(
+            "{} {address} {myself}master - 0 0 {} connected {}-{}\n",
+            id(n),
+            n + 1,
+            slots[0],
+            slots[1] - 1
+        )
+    };
+    let how = "--slots 1000 --crashes 0 --max-time 0s --json";
+    let plan = format!("plan reshard --file - --from all --to {} {how}", id(1));
+    let out = slotproof(&plan, &String::from_iter((0..MASTERS).map(line)))?;
+    let json: Json = serde_json::from_str(&out.stdout)?;
+    let verdict = json["verdict"].as_str().expect("a verdict");
+    assert!(verdict.starts_with("UNKNOWN") && verdict.contains("the time was over"), "{verdict}");
+    assert!(out.stdout.contains(&format!("{} further parts of the change", MASTERS - 2)), "{json}");
+    assert!(json["evidence"] == "cut-off" && json["complete"] == false, "{json}");
     Ok(())
 }
 

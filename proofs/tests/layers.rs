@@ -112,7 +112,7 @@ const PLANNER: Layers = Layers {
     package: "harness",
     folder: "admin/planner",
     order: "harmful < settings < server < snapshot < cluster < faults < strategy < request < words < cast < draft < crashes < trial < delays \
-            < evidence < tried < laboratory < theorem < restarts < notes < doubts < answer < comparison < reads < report < summary < saved < part < remedy < study \
+            < evidence < tried < laboratory < theorem < exposure < notes < doubts < answer < risks < estimate < comparison < reads < report < summary < saved < part < remedy < study \
             < preflight < unforwarded < handover < failover < members < slots < moves < replace < repair < effort < guard < mod",
     exceptions: &[],
 };

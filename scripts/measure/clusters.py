@@ -67,12 +67,33 @@ def peers(programs: Programs) -> list[Server]:
 
 
 def reshard(programs: Programs) -> Blocks:
-    tables = [movers(programs, it, "--rounds", 3, "--faults", "none", "--keys", 100_000) for it in peers(programs)]
-    times = [[float(cell) for cell in it["none"]["median seconds"].split(" / ")] for it in tables]
-    rows = [[name, *(number(it[at]) for it in times)] for at, name in enumerate(["the tool", "the server's program"])]
-    factor = median(tool / program for tool, program in times)
-    heading = ["seconds for 100,000 keys", *(it.title for it in peers(programs))]
-    return {"reshard": f"{table(heading, rows)}\n\nThe tool takes about {factor:.1f} times as long."}
+    servers = [programs.valkey, programs.redis]
+    sizes = ["--rounds", 1, "--slots", 200, "--against", ",".join(it.command[0] for it in servers)]
+    measured = run(programs.tool, "bench", "--reshard", "--json", *sizes).json["rows"]
+
+    def cells(row: dict[str, Any], part: str) -> list[str]:
+        tool, program = row["tool"][part], row["program"][part]
+        return [f"{number(tool)} / {number(program)}", f"{program / tool:.2f}"]
+
+    rows = [
+        [servers[at // 2].title, f"{row['slots']} of {row['keys_in_slot']:,}", *cells(row, "command"), *cells(row, "moving")]
+        for at, row in enumerate(measured)
+    ]
+    heading = ["server", "slots of keys", "whole command, s", "times as fast", "while keys move, s", "times as fast"]
+    trip = median(row["round_trip_ms"] for row in measured)
+    return {"reshard": f"{table(heading, rows)}\n\nThe round trips took {trip:.2f} ms."}
+
+
+def batches(programs: Programs) -> Blocks:
+    faults = "source-killed,target-killed,source-restarted,target-restarted"
+    rounds = ["--mover", "tool", "--rounds", 96, "--clusters", 8, "--keys", 12_000, "--faults", faults]
+    fixed, growing = (
+        movers(programs, programs.valkey, *rounds, "--tool-args", f"--accept-crashes{more}")
+        for more in [" --pipeline 10", ""]
+    )
+    columns = ["rounds", "confirmed keys lost", "deleted keys back", "unconfirmed changes lost"]
+    rows = [[fault, *(f"{growing[fault][it]} / {fixed[fault][it]}" for it in columns)] for fault in fixed]
+    return {"batches": table(["fault", *columns], rows)}
 
 
 def losses(programs: Programs) -> Blocks:

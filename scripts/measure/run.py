@@ -42,6 +42,7 @@ TIMES: dict[str, Subject] = {
 COUNTS: dict[str, Subject] = {
     "partial-order": checker.partial_order,
     "losses": clusters.losses,
+    "batches": clusters.batches,
     "repairs": clusters.repairs,
     "replays": suites.replays,
     "redis-suite": suites.redis_suite,

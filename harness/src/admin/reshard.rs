@@ -10,6 +10,7 @@
 //! is known to have made: the target had no keys of the slot, and has refused a MIGRATE because its
 //! replica was late (`confirm.rs`).
 
+mod ahead;
 mod back;
 mod circle;
 mod compare;
@@ -22,6 +23,7 @@ mod guard;
 pub(crate) mod info;
 mod keys;
 pub(crate) mod limits;
+mod pace;
 mod peer;
 mod repair;
 mod replaced;
@@ -34,6 +36,7 @@ mod waits;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::num::NonZeroU32;
 use std::ops::ControlFlow;
 
 pub use slotproof_model::recipe::Keep;
@@ -116,6 +119,9 @@ pub(crate) struct Checked {
     pub(crate) targets_were_empty: bool,
     /// Keys that get a MIGRATE of their own, because many of them would block the source for long.
     pub(crate) large_keys: BTreeSet<Vec<u8>>,
+    /// The number of keys that move, and their estimated bytes if the sources have measured them.
+    pub(crate) keys: usize,
+    pub(crate) bytes: Option<u64>,
 }
 
 /// An operator: moves slots between masters.
@@ -138,11 +144,11 @@ pub struct Operator {
     pub(crate) checked: Checked,
     guard: guard::Guard,
     access: Access,
-    /// The number of keys in one MIGRATE. `None` adapts it to the time that a MIGRATE takes, and means
-    /// ten between masters of Redis or Valkey with replicas.
+    /// The number of keys in one MIGRATE. `None` adapts it to the time that a MIGRATE takes.
     pub batch: Option<usize>,
-    /// The number of keys in one MIGRATE, as adapted so far.
-    adapted: usize,
+    pace: pace::Pace,
+    /// The greatest number of keys that move in a second.
+    pub(crate) max_rate: Option<NonZeroU32>,
     /// The timeout given to MIGRATE, in milliseconds. The operator waits longer than that for the
     /// reply.
     pub migrate_timeout_ms: u64,
@@ -230,7 +236,8 @@ impl Operator {
             guard: guard::Guard::default(),
             access: access.clone(),
             batch: None,
-            adapted: keys::FIRST_BATCH,
+            pace: pace::Pace::default(),
+            max_rate: None,
             migrate_timeout_ms: 5000,
             replace: false,
         }

@@ -1,6 +1,7 @@
 //! The options of the changes that `slotproof cluster` makes and `slotproof plan` plans. The structs have
 //! no doc comments, which would replace the texts of the commands.
 
+use std::num::NonZeroU32;
 use std::time::Duration;
 
 use clap::Args;
@@ -158,8 +159,8 @@ pub(super) struct Moves {
           value_parser = clap::value_parser!(u64).range(1..=86_400_000))]
     timeout: Option<u64>,
     /// Number of keys that one MIGRATE moves. By default a batch begins with 10 keys, and grows up
-    /// to 1000 while a MIGRATE takes under 2 ms. Between masters of Valkey or Redis of which one
-    /// has a replica, it stays at 10, or has 200 while a replica of the source lags.
+    /// to 1000 while it blocks the source for about 10 ms at most. Between masters of Valkey or
+    /// Redis it also stays within 2 MB.
     #[arg(long, alias = "cluster-pipeline", value_name = "KEYS",
           value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pipeline: Option<u32>,
@@ -186,15 +187,22 @@ pub(super) struct Planning {
     /// The method of moving slots: atomic, key-by-key, or auto. Atomic is the hand-over of
     /// Slotproof, or the migration of Valkey 9 or Redis 8.4. With auto, slots move by hand-over if
     /// all their nodes have it, and between masters of Valkey or Redis key by key, with guards.
-    /// --timeout, --pipeline and --replace choose key-by-key.
+    /// --timeout, --pipeline, --replace, --max-rate and --accept-evictions choose key-by-key.
     #[arg(long, value_name = "WAY", default_value_t = Strategy::Auto)]
     migration: Strategy,
     /// Cancel a job of an atomic migration that makes no progress for this time.
     #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = limits::duration)]
     stall_time: Duration,
-    /// Move the slots even if one crash meanwhile can lose keys or hide them from clients.
+    /// Move at most this number of keys in a second.
+    #[arg(long, value_name = "KEYS")]
+    max_rate: Option<NonZeroU32>,
+    /// Move the slots even if one crash meanwhile can lose keys or hide them from clients, and do
+    /// not explore crashes. The guarded move between masters of Valkey or Redis needs no such consent.
     #[arg(long)]
     accept_crashes: bool,
+    /// Move the slots even if a target evicts keys to make room for them, as a full cache does.
+    #[arg(long)]
+    accept_evictions: bool,
     /// Move the slots without checking the keys and exploring the moves in a model first.
     #[arg(long)]
     no_plan: bool,
@@ -218,6 +226,8 @@ impl Planning {
         let mut options = MigrationOptions::default();
         options.moves = MoveOptions { plan_first, plan_time: self.plan_time, ..moves.into() };
         options.stall_time = self.stall_time;
+        options.max_rate = self.max_rate;
+        options.accept_evictions = self.accept_evictions;
         // The library cannot tell a timeout that was given from its default.
         let has_timeout = self.migration == Strategy::Auto && moves.timeout.is_some();
         options.strategy = if has_timeout { Strategy::KeyByKey } else { self.migration };
@@ -255,7 +265,7 @@ impl Shares {
 #[derive(Clone, Debug)]
 pub(super) struct SlotList(pub(super) Vec<u16>);
 
-fn slot_ranges(text: &str) -> Result<SlotList, String> {
+pub(super) fn slot_ranges(text: &str) -> Result<SlotList, String> {
     let slots = slotproof::admin::reshard::ranges(text);
     slots.map(SlotList).ok_or_else(|| "use ranges of slots from 0 to 16383, such as 0-99,200".into())
 }

@@ -128,8 +128,8 @@ enum Command {
     /// Save the data of each master and the map of slots in a directory, while clients write. It fails if
     /// slots move meanwhile.
     Backup(Backup),
-    /// Fill an empty cluster of any size from a backup of this tool or of redis-cli, and verify each key. If it
-    /// was interrupted, the same command finishes it.
+    /// Fill an empty cluster of any size from a backup of this tool or of redis-cli, or from dumps, and
+    /// verify each key. It can also restore only some slots. If it was interrupted, the same command finishes it.
     Restore(Restore),
     /// Send a command to all nodes, and print their replies.
     Call {

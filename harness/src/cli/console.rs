@@ -5,19 +5,19 @@ use std::io::{self, BufRead, Read};
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::{Duration, Instant};
 
-use slotproof::admin::manager::{Console, JobProgress, MAX_LISTED_SLOTS, Progress};
+use slotproof::admin::manager::{Console, JobProgress, MAX_LISTED_SLOTS, Progress, Work};
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::out;
 
 /// The longest answer, in bytes.
 const MAX_ANSWER: u64 = 64 << 10;
-/// The width of the progress bar in characters.
-const BAR: usize = 30;
 /// The greatest number of keys that is shown as dots. More keys are shown as a number.
 const MAX_DOTS: usize = 64;
 /// How often the progress of a job is printed as a line, if no terminal shows it.
 const JOB_PERIOD: Duration = Duration::from_secs(5);
+/// The longest pause between two lines of progress in a log.
+const LONGEST_PERIOD: Duration = Duration::from_secs(300);
 /// The exit status of a program that Ctrl-C has ended, as shells report it.
 pub(super) const INTERRUPTED: u8 = 130;
 
@@ -39,6 +39,8 @@ pub(super) struct Terminal {
     pace: Option<(Instant, Duration)>,
     /// What the last line about a job has said that it does, and when.
     job: Option<(String, Instant)>,
+    /// Whether the command reports its whole work, which says more than a slot or a job does.
+    has_work: bool,
 }
 
 impl Terminal {
@@ -58,11 +60,30 @@ impl Terminal {
                 }
             });
         });
-        Ok(Self { watched: out::watched(), verbose: true, pace: None, job: None })
+        Ok(Self { watched: out::watched(), verbose: true, pace: None, job: None, has_work: false })
+    }
+
+    /// Shows progress as a bar on a terminal, and otherwise as a line from time to time.
+    fn show(&mut self, share: Option<f64>, text: fmt::Arguments<'_>) {
+        let (last, pause) = *self.pace.get_or_insert_with(|| (Instant::now(), JOB_PERIOD));
+        if self.watched {
+            out::bar(share, text);
+        } else if last.elapsed() >= pause {
+            // The pauses double, so that an hour of work takes seventeen lines of a log.
+            self.pace = Some((Instant::now(), LONGEST_PERIOD.min(pause * 2)));
+            out::line(text);
+        }
+    }
+}
+
+impl Drop for Terminal {
+    fn drop(&mut self) {
+        out::remove_bar();
     }
 }
 
 fn interrupt() {
+    out::remove_bar();
     if STATE.compare_exchange(MOVING, STOPPING, Ordering::SeqCst, Ordering::SeqCst).is_ok() {
         out::mistake("stopping after this step; press Ctrl-C again to exit at once");
         return;
@@ -76,16 +97,13 @@ fn interrupt() {
     std::process::exit(INTERRUPTED.into());
 }
 
-fn bar(done: usize, all: usize) -> String {
-    let full = done.saturating_mul(BAR).checked_div(all).unwrap_or(BAR).min(BAR);
-    "#".repeat(full) + &".".repeat(BAR - full)
+fn share(done: usize, all: usize) -> Option<f64> {
+    (all > 0).then(|| done as f64 / all as f64)
 }
 
 impl Console for Terminal {
     fn say(&mut self, text: fmt::Arguments<'_>) {
-        if self.watched {
-            out::passed();
-        }
+        out::remove_bar();
         out::line(text);
     }
 
@@ -94,23 +112,17 @@ impl Console for Terminal {
     }
 
     fn status(&mut self, text: fmt::Arguments<'_>) {
-        let (last, pause) = *self.pace.get_or_insert_with(|| (Instant::now(), JOB_PERIOD));
-        if self.verbose {
-            self.say(text);
-        } else if self.watched {
-            out::passing(text);
-        } else if last.elapsed() >= pause {
-            // The pauses double, so that an hour of work takes ten lines of a log.
-            self.pace = Some((Instant::now(), pause * 2));
-            out::line(text);
-        }
+        if self.verbose { self.say(text) } else { self.show(None, text) }
+    }
+
+    fn advance(&mut self, work: &Work<'_>) {
+        self.has_work = true;
+        self.show(work.share, format_args!("{work}"));
     }
 
     fn ask(&mut self, question: &str) -> io::Result<String> {
         STATE.store(IDLE, Ordering::SeqCst);
-        if self.watched {
-            out::passed();
-        }
+        out::remove_bar();
         out::question(question);
         let mut answer = String::new();
         io::stdin().lock().take(MAX_ANSWER).read_line(&mut answer)?;
@@ -124,17 +136,13 @@ impl Console for Terminal {
 
     fn progress(&mut self, at: &Progress<'_>) {
         let Progress { slot, from, to, keys, done, slots: (ready, all) } = *at;
-        if self.watched {
-            let bar = bar(ready, all);
-            out::passing(format_args!(
-                "[{bar}] {ready}/{all} slots; slot {slot}, {from} -> {to}, {keys} keys"
-            ));
-            if done && ready == all {
-                out::passed();
-                out::line(format_args!("[{bar}] {ready}/{all} slots"));
+        if self.watched || !self.verbose {
+            if !self.has_work {
+                self.show(
+                    share(ready, all),
+                    format_args!("{ready} of {all} slots; slot {slot}, {keys} keys"),
+                );
             }
-        } else if !self.verbose {
-            self.status(format_args!("{ready} of {all} slots have moved."));
         } else if done {
             let dots = ".".repeat(keys.min(MAX_DOTS));
             let more = if keys > MAX_DOTS { format!(" ({keys} keys)") } else { String::new() };
@@ -144,15 +152,13 @@ impl Console for Terminal {
 
     fn job_progress(&mut self, at: &JobProgress<'_>) {
         let JobProgress { from, to, doing, keys: (copied, keys), slots: (ready, all), .. } = *at;
-        if self.watched {
-            let bar = bar(copied, keys);
-            out::passing(format_args!(
-                "[{bar}] {copied}/{keys} keys, {doing}; {ready}/{all} slots, {from} -> {to}"
-            ));
-        } else if !self.verbose {
-            self.status(format_args!(
-                "{ready} of {all} slots have moved. This job: {doing} ({copied} of {keys} keys)"
-            ));
+        if self.watched || !self.verbose {
+            if !self.has_work {
+                self.show(
+                    share(copied, keys),
+                    format_args!("{ready} of {all} slots; this job: {doing}, {copied} of {keys} keys"),
+                );
+            }
         } else if self.job.as_ref().is_none_or(|(said, when)| said != doing || when.elapsed() >= JOB_PERIOD) {
             out::line(format_args!("Job from {from} to {to}: {doing} ({copied} of {keys} keys)"));
             self.job = Some((doing.into(), Instant::now()));

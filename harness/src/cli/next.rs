@@ -48,13 +48,23 @@ impl Planned<'_> {
             }
             (true, true) => ("", "cluster", &[]),
             (true, false) if report.needs_more_time() => ("", "plan", &["--max-time", &longer]),
+            // The command would refuse because of that search.
+            _ if report.needs_more_time()
+                && answer.trials.iter().any(|it| it.fault.is_empty() && !it.complete) =>
+            {
+                ("", "plan", &["--max-time", &longer])
+            }
             (true, false) => (", for all that is not known", "plan", &["--verbose"]),
             (false, _)
                 if report.unchecked.is_empty()
                     && answer.without_faults < Harm::Unreachable
                     && self.by == Tool::Slotproof =>
             {
-                (", if you accept the risks", "cluster", &["--accept-crashes"])
+                let when = match report.risks.removable.is_empty() {
+                    true => ", if you accept the risks",
+                    false => ", after the commands of part 1, if you accept the other risks",
+                };
+                (when, "cluster", if report.needs_accept_crashes { &["--accept-crashes"] } else { &[] })
             }
             (false, _) => (", for the steps to each loss", "plan", &["--verbose"]),
         };

@@ -4,10 +4,15 @@
 
 use std::io::{IsTerminal, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, PoisonError};
 
+use indicatif::{ProgressBar, ProgressStyle};
 use slotproof::text::printable;
 
 static IS_MUTED: AtomicBool = AtomicBool::new(false);
+static BAR: Mutex<Option<ProgressBar>> = Mutex::new(None);
+/// The number of positions of the bar.
+const BAR_STEPS: u64 = 1000;
 
 /// Leaves standard error to another process, which has the same things to say.
 pub(crate) fn mute() {
@@ -41,6 +46,25 @@ pub(crate) fn passing(text: impl std::fmt::Display) {
     if std::io::stderr().is_terminal() {
         to_stderr(format_args!("\r\x1b[2K{}", shown(text).replace('\n', " ")));
     }
+}
+
+/// Draws a text on standard error, behind a bar if the share of the work that is done is known.
+pub(crate) fn bar(share: Option<f64>, text: impl std::fmt::Display) {
+    let mut bar = BAR.lock().unwrap_or_else(PoisonError::into_inner);
+    let length = share.map(|_| BAR_STEPS);
+    bar.take_if(|bar| bar.length() != length).iter().for_each(ProgressBar::finish_and_clear);
+    let bar = bar.get_or_insert_with(|| {
+        let template = if share.is_some() { "[{bar:12}] {wide_msg}" } else { "{wide_msg}" };
+        let style = ProgressStyle::with_template(template).unwrap_or_else(|_| ProgressStyle::default_bar());
+        length.map_or_else(ProgressBar::no_length, ProgressBar::new).with_style(style.progress_chars("#."))
+    });
+    bar.set_message(shown(text).replace('\n', " "));
+    bar.set_position((share.unwrap_or(0.0) * BAR_STEPS as f64) as u64);
+}
+
+/// Removes what [`bar`] has drawn.
+pub(crate) fn remove_bar() {
+    BAR.lock().unwrap_or_else(PoisonError::into_inner).take().iter().for_each(ProgressBar::finish_and_clear);
 }
 
 /// Prints a line on standard error that stays, and removes the line of [`passing`].

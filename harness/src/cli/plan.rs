@@ -9,8 +9,8 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use slotproof::admin::manager::{Reshard, is_doubt};
 use slotproof::admin::planner::{
-    Answer, By, Change, Faults, Limits, Repair, SavedCluster, Server, Strategy, Tool, carry_out, plan_repair,
-    report_for, report_replacement, report_slots,
+    Answer, By, Change, Faults, Limits, MoveTerms, Repair, SavedCluster, Server, Strategy, Tool, carry_out,
+    plan_repair, report_replacement, report_slots_with, report_with,
 };
 use slotproof::admin::reshard::Access;
 use slotproof::report::check::limits;
@@ -28,7 +28,7 @@ const PATIENCE: Duration = Duration::from_secs(5);
 const STATUSES: &str = "\
 Exit status:
   0  safe: clients find every key that they have written
-  1  not safe
+  1  not safe: the answer says which of the risks you can remove
   2  wrong arguments, the change is not possible, or a node does not answer
   3  nothing was found, but a search was cut off, a node has refused a check, the theorem of the hand-over does not apply, or only saved views were read; after fix --yes: data may be missing";
 
@@ -92,7 +92,7 @@ pub(crate) struct Plan {
     /// between masters of Valkey or Redis, and otherwise the safer of both.
     #[arg(long, value_name = "WAY", default_value = "auto", global = true)]
     migration: Strategy,
-    /// Time limit for all searches together, for example 45s.
+    /// Time limit for building and searching all worlds, for example 45s.
     #[arg(long, value_name = "DURATION", default_value = "55s", global = true, value_parser = limits::duration)]
     max_time: Duration,
     /// Print the steps to each harm, each world, and all that was assumed or not tried.
@@ -194,23 +194,22 @@ impl Plan {
     }
 
     /// Returns the limits and the way of the plan, which the options of the planned command can set too.
-    fn limits(&self) -> io::Result<(Limits, Strategy)> {
-        let (time, strategy) = match &self.what {
+    fn limits(&self) -> io::Result<(Limits, MoveTerms)> {
+        let (time, terms) = match &self.what {
             What::Reshard { how: Resharding { plan, moves, .. }, .. }
             | What::Rebalance { how: Rebalancing { plan, moves, .. }, .. } => {
                 let options = plan.options(moves);
-                (
-                    options.moves.plan_time,
-                    if self.by == Tool::Slotproof { options.wanted()? } else { self.migration },
-                )
+                let mut terms = MoveTerms::from(self.migration);
+                terms.accept_evictions = options.accept_evictions;
+                (options.moves.plan_time, if self.by == Tool::Slotproof { options.terms()? } else { terms })
             }
-            What::Replace { how, .. } => (how.plan_time, self.migration),
-            _ => (self.max_time, self.migration),
+            What::Replace { how, .. } => (how.plan_time, self.migration.into()),
+            _ => (self.max_time, self.migration.into()),
         };
         let time = if is_given("plan_time") && !is_given("max_time") { time } else { self.max_time };
         let faults = Faults { crashes: self.crashes, power_failures: self.power_failures, cuts: self.cuts };
         let by = if self.by == Tool::Slotproof { By::Slotproof } else { By::RedisCli };
-        Ok((Limits { faults, by, time }, strategy))
+        Ok((Limits { faults, by, time }, terms))
     }
 
     /// Returns the cluster of `--file`, if that is given.
@@ -251,14 +250,14 @@ pub(crate) fn run(args: &Plan) -> ExitCode {
 }
 
 fn work(args: &Plan) -> io::Result<ExitCode> {
-    let ((entry, node), (limits, strategy)) = (args.nodes()?, args.limits()?);
+    let ((entry, node), (limits, terms)) = (args.nodes()?, args.limits()?);
     let (saved, access) = (args.saved(&entry)?, args.login.access(PATIENCE)?);
     if is_given("discard_last_copy") {
         out::aside("This plan is for the command without --discard-last-copy, which gives keys up.");
     }
     let planned = |change: Change| match &saved {
-        Some(saved) => saved.report_for(&change, &limits, args.by, strategy),
-        None => report_for(&entry, &access, &change, &limits, args.by, strategy),
+        Some(saved) => saved.report_for(&change, &limits, args.by, terms.strategy),
+        None => report_with(&entry, &access, &change, &limits, args.by, terms),
     };
     let report = match &args.what {
         What::Fix { .. } | What::Replace { .. } if saved.is_some() => {
@@ -267,8 +266,8 @@ fn work(args: &Plan) -> io::Result<ExitCode> {
         What::Fix { how, .. } => return fix(args, &entry, &access, &limits, how.options().1.yes),
         What::Replace { .. } => report_replacement(&entry, node, &access, &limits),
         What::Reshard { how, .. } => match (how.named_slots(), &saved) {
-            (Some(slots), Some(saved)) => saved.report_slots(slots, &limits, args.by, strategy),
-            (Some(slots), None) => report_slots(&entry, &access, slots, &limits, args.by, strategy),
+            (Some(slots), Some(saved)) => saved.report_slots(slots, &limits, args.by, terms.strategy),
+            (Some(slots), None) => report_slots_with(&entry, &access, slots, &limits, args.by, terms),
             _ if how.from.is_none() || how.to.is_none() => {
                 Err(io::Error::other("a plan asks no questions: give --to, and --from or --ranges"))
             }

@@ -1,4 +1,4 @@
-//! A verdict SAFE has a condition if the cluster differs from its worlds, as when a restart can lose writes.
+//! A verdict SAFE has a condition if the cluster may differ from its worlds. A known difference is a risk.
 
 use std::io;
 
@@ -13,36 +13,40 @@ use crate::support::slotproof;
 const REDIS: &str = "redis_version:7.0.15\r\naof_enabled:1\r\n";
 const VALKEY: &str = "redis_version:7.2.4\r\nvalkey_version:9.1.2\r\naof_enabled:1\r\n";
 const OWN: &str = "redis_version:7.0.15\r\nslotproof_version:0.1.0\r\naof_enabled:1\r\n";
-const REWRITING: &str = "redis_version:7.0.15\r\naof_enabled:1\r\naof_rewrite_in_progress:1\r\n";
-const SCHEDULED: &str = "redis_version:7.0.15\r\naof_enabled:1\r\naof_rewrite_scheduled:1\r\n";
-const FAILED: &str = "redis_version:7.0.15\r\naof_enabled:1\r\naof_last_bgrewrite_status:err\r\n";
+const REWRITING: &str = "slotproof_version:0.1.0\r\naof_enabled:1\r\naof_rewrite_in_progress:1\r\n";
+const SCHEDULED: &str = "slotproof_version:0.1.0\r\naof_enabled:1\r\naof_rewrite_scheduled:1\r\n";
+const FAILED: &str = "slotproof_version:0.1.0\r\naof_enabled:1\r\naof_last_bgrewrite_status:err\r\n";
 const CONDITION: &str = ", if a restart keeps the data";
 
+/// Returns the verdict, and the warnings together with the risks that can be removed.
 fn answer(line: &str) -> io::Result<(String, String)> {
     let out = plan(&Vec::from_iter(line.split(' ').chain(["--json"])))?;
     let json: Json = serde_json::from_str(&out.stdout).map_err(|_| io::Error::other(out.text()))?;
-    Ok((json["verdict"].as_str().expect("a verdict").into(), json["warnings"].to_string()))
+    let warnings = format!("{} {}", json["warnings"], json["risks"]["removable"]);
+    Ok((json["verdict"].as_str().expect("a verdict").into(), warnings))
 }
 
 #[test]
 #[ignore = "slow"]
-fn safe_has_a_condition_if_the_file_can_lack_acknowledged_writes() -> io::Result<()> {
-    let (slow_disk, power) = (Some("and a slow disk"), Some("A power failure can lose the last writes"));
-    for (info, policy, faults, warning) in [
-        (REDIS, Some("everysec"), "--crashes 1", slow_disk),
-        (VALKEY, Some("everysec"), "--crashes 1", slow_disk),
-        (REDIS, None, "--crashes 1", Some("`appendfsync everysec` (assumed)")),
-        (REWRITING, Some("always"), "--crashes 1", Some("awaits a rewrite")),
-        (SCHEDULED, Some("always"), "--crashes 1", Some("awaits a rewrite")),
-        (FAILED, Some("always"), "--crashes 1", Some("awaits a rewrite")),
-        (OWN, Some("always, except in a rewrite"), "--crashes 0 --power-failures 1", power),
-        (REDIS, Some("everysec"), "--crashes 0", None),
-        (REDIS, Some("always"), "--crashes 1", None),
-        (REDIS, Some("no"), "--crashes 1", None),
-        (OWN, Some("everysec"), "--crashes 1", None),
-        (OWN, Some("everysec"), "--crashes 0 --power-failures 1", power),
-        (OWN, Some("no"), "--crashes 0 --power-failures 1", power),
-        (OWN, Some("always"), "--crashes 0 --power-failures 1", None),
+fn weak_files_are_a_loss_and_unknown_files_are_a_condition() -> io::Result<()> {
+    let (slow_disk, power) = (Some("on a slow disk"), Some("A power failure of"));
+    let (lost, unless, plain) = ("NOT SAFE", "SAFE against one crash, if a restart keeps the data", "SAFE");
+    // Under other rules than the hardened ones, a master without a replica is a loss in any case.
+    for (info, policy, faults, expected, warning) in [
+        (REDIS, Some("everysec"), "--crashes 1", lost, slow_disk),
+        (VALKEY, Some("everysec"), "--crashes 1", lost, slow_disk),
+        (REDIS, None, "--crashes 1", lost, Some("`appendfsync` is not shown")),
+        (REWRITING, Some("always"), "--crashes 1", unless, Some("awaits a rewrite")),
+        (SCHEDULED, Some("always"), "--crashes 1", unless, Some("awaits a rewrite")),
+        (FAILED, Some("always"), "--crashes 1", unless, Some("awaits a rewrite")),
+        (OWN, Some("always, except in a rewrite"), "--crashes 0 --power-failures 1", lost, power),
+        (REDIS, Some("everysec"), "--crashes 0", plain, slow_disk),
+        (REDIS, Some("always"), "--crashes 1", lost, None),
+        (REDIS, Some("no"), "--crashes 1", lost, None),
+        (OWN, Some("everysec"), "--crashes 1", plain, None),
+        (OWN, Some("everysec"), "--crashes 0 --power-failures 1", lost, power),
+        (OWN, Some("no"), "--crashes 0 --power-failures 1", lost, power),
+        (OWN, Some("always"), "--crashes 0 --power-failures 1", plain, None),
     ] {
         let (entry, _) = described_with(3, &[], info, move |_, request| match request {
             "CONFIG GET appendfsync" => policy?.split(',').next().map(directive),
@@ -55,8 +59,8 @@ fn safe_has_a_condition_if_the_file_can_lack_acknowledged_writes() -> io::Result
         let (verdict, warnings) =
             answer(&format!("{entry} reshard --to {to} --ranges 0 --migration key-by-key {faults}"))?;
         let case = format!("{info:?} {policy:?} {faults}: {verdict} {warnings}");
-        assert!(verdict.starts_with("SAFE"), "{case}");
-        assert_eq!(verdict.contains(CONDITION), warning.is_some(), "{case}");
+        assert!(verdict.starts_with(expected), "{case}");
+        assert_eq!(verdict.contains(CONDITION), expected == unless, "{case}");
         assert_eq!(warnings.contains("append"), warning.is_some(), "{case}");
         assert!(warning.is_none_or(|text| warnings.contains(text)), "{case}");
     }
@@ -78,13 +82,9 @@ fn a_replica_without_a_file_is_named_before_it_is_promoted() -> io::Result<()> {
         let survey = Survey::take(&entry, &Default::default())?;
         let replica = survey.find(&super::id(3)).expect("it answers").address();
         let (verdict, warnings) = answer(&format!("{replica} failover"))?;
-        assert!(verdict.starts_with("SAFE"), "{verdict}");
-        assert_eq!(verdict.contains(CONDITION), !has_file, "{verdict}");
-        assert_eq!(
-            warnings.contains(&format!("does not keep the data of {replica}")),
-            !has_file,
-            "{warnings}"
-        );
+        assert!(verdict.starts_with(if has_file { "SAFE" } else { "NOT SAFE" }), "{verdict}");
+        assert!(!verdict.contains(CONDITION), "{verdict}");
+        assert_eq!(warnings.contains(&format!("A restart of {replica} can lose")), !has_file, "{warnings}");
     }
     Ok(())
 }
@@ -94,7 +94,7 @@ fn a_replica_without_a_file_is_named_before_it_is_promoted() -> io::Result<()> {
 fn the_files_of_a_replica_that_does_not_answer_are_not_trusted() -> io::Result<()> {
     let alone = Cluster::start(1, &slotproof(), &["--appendonly", "yes"], false)?;
     for is_silent in [false, true] {
-        let (entry, _) = described_with(3, &[1], REDIS, move |node, request| match request {
+        let (entry, _) = described_with(3, &[1], OWN, move |node, request| match request {
             _ if is_silent && node == 3 => Some("-NOAUTH no\r\n".into()),
             "CONFIG GET appendfsync" => Some(directive("always")),
             _ => None,
@@ -125,8 +125,9 @@ fn the_file_of_a_node_that_joins_counts() -> io::Result<()> {
         let new = alone.nodes[0].address();
         let (verdict, warnings) =
             answer(&format!("{entry} add-node {new} --slave --crashes 0 --power-failures 1"))?;
-        assert_eq!(verdict.contains(CONDITION), policy != "always", "{policy}: {verdict}");
-        assert_eq!(warnings.contains(&new), policy != "always", "{policy}: {warnings}");
+        assert_eq!(verdict.contains("without this change too"), policy != "always", "{policy}: {verdict}");
+        let risk = format!("A power failure of {new}");
+        assert_eq!(warnings.contains(&risk), policy != "always", "{policy}: {warnings}");
     }
     Ok(())
 }

@@ -5,7 +5,7 @@ use std::io;
 use serde_json::Value as Json;
 use slotproof::lab::tools::{Output, run};
 
-use super::{OWN, REDIS, described, id};
+use super::{OWN, REDIS, described, described_with, directive, id};
 use crate::support::{
     LIMIT, PLAN_LIMIT, fits_a_screen, no_code_stands_alone, ours, says, slotproof, started, tool,
 };
@@ -39,26 +39,29 @@ fn the_condition_of_a_verdict_stands_below_it_also_with_sixteen_masters() -> io:
     let (out, whole) = (short(&line)?, json(&line)?);
     let verdict = whole["verdict"].as_str().expect("a verdict");
     assert!(verdict.starts_with("SAFE against one crash, if a restart keeps the data"), "{verdict}");
-    let both = format!("\n{verdict}\n[WARNING] A restart does not keep the data");
+    let both = format!("\n{verdict}\n1. What you can remove:");
     says(
         &out,
         &[
             &both,
             "makes it (3 of 15; --verbose has all):",
-            "as without a move. (14 more like it)",
-            "the moved keys are lost",
+            " and 15 other nodes loses keys. Add a replica to each",
+            "16 of 16 masters have no replica",
+            "\n[WARNING] A restart may not keep the data",
         ],
     );
     says(&out, &["\nNot covered:\n  - a loss just before or after the command"]);
-    says(&out, &["in the shard\n  - a permanent failure of a master without a replica"]);
-    says(&answer(&format!("{line} --verbose"))?, &[&both, "\nNot tried:\n    - "]);
+    let lone = "\n    - a permanent failure of a master without a replica";
+    says(&answer(&format!("{line} --verbose"))?, &[&both, "\nNot tried:\n    - ", lone]);
     Ok(())
 }
 
 #[test]
 #[ignore = "slow"]
 fn each_risk_has_its_line() -> io::Result<()> {
-    let entry = described(3, &[1], "redis_version:7.0.15\r\naof_enabled:1\r\nmaster_link_status:up\r\n")?;
+    let info = "redis_version:7.0.15\r\naof_enabled:1\r\nmaster_link_status:up\r\n";
+    let (entry, _) =
+        described_with(3, &[1], info, |_, it| (it == "CONFIG GET appendfsync").then(|| directive("always")))?;
     let line =
         format!("plan reshard {entry} --to {} --ranges 0 --by redis-cli --max-time {PLAN_LIMIT}", id(1));
     let (out, whole) = (short(&line)?, json(&line)?);
@@ -71,7 +74,11 @@ fn each_risk_has_its_line() -> io::Result<()> {
         ],
     );
     for loss in whole["migration"]["ways"][0]["losses"].as_array().expect("a list") {
-        says(&out, &[&format!("\n  - If {}", loss["fault"].as_str().expect("a fault"))]);
+        let fault = loss["fault"].as_str().expect("a fault");
+        match fault.strip_suffix(" fails permanently") {
+            Some(lone) => says(&out, &[&format!("\n  - A permanent failure of {lone}")]),
+            None => says(&out, &[&format!("\n  - If {fault}")]),
+        }
     }
     assert!(next(&out).starts_with("plan reshard") && next(&out).contains("--verbose"), "{}", out.text());
     Ok(())
@@ -97,11 +104,19 @@ fn wrong_reads_are_reported_and_change_no_verdict() -> io::Result<()> {
 
 #[test]
 fn a_search_that_was_cut_off_is_named_and_gets_more_time() -> io::Result<()> {
-    let change =
-        format!("plan reshard {} --to {} --ranges 0 --plan-time 0s", described(3, &[], REDIS)?, id(1));
-    let out = short(&change)?;
-    says(&out, &["\nUNKNOWN against one crash", "\nWithout a full result (2 of "]);
-    assert_eq!(next(&out), format!("{change} --max-time 60s"));
+    // The loss of a master without a replica needs no search.
+    for (replicas, verdict) in
+        [(&[0, 1][..], "\nUNKNOWN against one crash"), (&[], "\nNOT SAFE against one crash")]
+    {
+        let change = format!(
+            "plan reshard {} --to {} --ranges 0 --plan-time 0s",
+            described(3, replicas, REDIS)?,
+            id(1)
+        );
+        let out = short(&change)?;
+        says(&out, &[verdict, "adds: not known", "\nWithout a full result (2 of "]);
+        assert_eq!(next(&out), format!("{change} --max-time 60s"));
+    }
     Ok(())
 }
 
@@ -172,8 +187,7 @@ fn options_choose_the_way_wherever_they_stand_and_no_other_one_is_blamed() -> io
 
 #[test]
 fn the_next_command_has_the_login_and_no_password() -> io::Result<()> {
-    let (entry, _) =
-        super::described_with(3, &[], OWN, |_, it| it.starts_with("AUTH").then(|| "+OK\r\n".into()))?;
+    let (entry, _) = described_with(3, &[], OWN, |_, it| it.starts_with("AUTH").then(|| "+OK\r\n".into()))?;
     for login in [format!("redis://ops:secret@{entry}"), format!("{entry} --user ops -a secret")] {
         let out = short(&format!("plan {login} reshard --from all --to {} --no-plan", id(1)))?;
         says(&out, &[&format!("cluster reshard {entry} --slots 1 "), "--user ops", "-a PASSWORD"]);

@@ -52,16 +52,19 @@ fn the_safer_way_depends_on_the_faults() -> io::Result<()> {
         let entry = masters(infos, |_, _| None)?;
         let (json, _) = planned(&entry, &NO_CRASH)?;
         let ways = &json["migration"];
-        assert!(ways["planned"] == "key-by-key" && ways["safer"] == "neither", "{json}");
+        assert!(ways["planned"] == "key-by-key" && ways["safer"] == "not-compared", "{json}");
+        assert!(ways["ways"][0]["evidence"] == "none" && ways["ways"][0]["complete"] == false, "{json}");
         let (json, worlds) = planned(&entry, &[NO_CRASH, ["--migration", "atomic"]].concat())?;
         assert!(json["safe"] == true && json["complete"] == true, "{json}");
         assert!(worlds.iter().all(|it| it.contains(command) && it.contains("[[reach]]")), "{worlds:?}");
         assert!(any_has(&worlds, "job_losses") && json["not_tried"].to_string().contains("H03"), "{json}");
 
-        let (json, _) = planned(&entry, &[])?;
-        let ways = &json["migration"];
-        assert!(ways["planned"] == "key-by-key" && ways["safer"] == "key-by-key", "{json}");
-        assert!(json["safe"] == true && ways["ways"][0]["with_faults"] == "key-lost", "{json}");
+        for (way, loses) in [("auto", false), ("atomic", true)] {
+            let (json, worlds) = planned(&entry, &["--migration", way])?;
+            assert_eq!(any_has(&worlds, command), loses, "only the way that is taken is explored");
+            assert_eq!(json["risks"]["added"].to_string().contains("a key can be lost"), loses, "{json}");
+            assert_eq!(json["needs_accept_crashes"], loses, "{json}");
+        }
     }
     Ok(())
 }
@@ -73,8 +76,8 @@ fn writes_that_a_job_loses_make_the_atomic_way_unsafe() -> io::Result<()> {
     for (infos, counters, safer) in [
         (&[REDIS_8; 3], Some("cmdstat_msetex:calls=1,usec=1\r\n"), "key-by-key"),
         (&[VALKEY; 3], Some(SCRIPTS), "key-by-key"),
-        (&[REDIS_8; 3], Some(SCRIPTS), "neither"),
-        (&[VALKEY; 3], None, "unknown"),
+        (&[REDIS_8; 3], Some(SCRIPTS), "not-compared"),
+        (&[VALKEY; 3], None, "not-compared"),
     ] {
         let entry = masters(infos, move |node, request| {
             (node == 0 && request == "INFO commandstats")

@@ -14,7 +14,7 @@ use super::limits::MAX_NODES;
 use super::outside::Outsider;
 use super::parallel::side_by_side;
 use crate::admin::observe::Reading;
-use crate::admin::reshard::{Access, Operator, Origin, Peer};
+use crate::admin::reshard::{Access, Move, Operator, Origin, Peer};
 use crate::admin::resp::split_address;
 
 /// How often [`Survey::take`] asks nodes that were found in the last answers.
@@ -351,11 +351,26 @@ impl Survey {
     }
 
     /// Checks that all keys are in database 0. Valkey 9 can have further databases in a cluster.
-    /// Their keys would stay behind when a slot gets a new owner, and be deleted.
     ///
     /// # Errors
     /// When a master has such keys, or does not tell whether it has.
     pub fn uses_one_database(&mut self) -> io::Result<()> {
+        match self.last_databases()?.pop_first() {
+            None => Ok(()),
+            Some((master, database)) => Err(io::Error::other(format!(
+                "{} has keys in database {database}. These commands would move only those of database 0, so nothing is \
+                 done. slotproof cluster fix moves all of them",
+                self.called(&master)
+            ))),
+        }
+    }
+
+    /// Returns each master with keys outside database 0, and its last database with keys.
+    ///
+    /// # Errors
+    /// When a master does not tell. Keys that a move does not know of would be deleted with their slot.
+    pub(crate) fn last_databases(&mut self) -> io::Result<BTreeMap<NodeId, u32>> {
+        let mut last = BTreeMap::new();
         for member in self.members.iter_mut().filter(|m| m.is_master()) {
             let info = Reading::take_sections(&mut member.peer, &["keyspace"])?.info.map_err(|why| {
                 io::Error::other(format!(
@@ -363,12 +378,19 @@ impl Survey {
                     member.address()
                 ))
             })?;
-            if let Some(db) = info.further_database() {
-                return Err(io::Error::other(format!(
-                    "{} has keys in database {db}. This tool moves only those of database 0, and the others would be \
-                     destroyed, so nothing is done. CLUSTER MIGRATESLOTS of Valkey moves all of them",
-                    member.address()
-                )));
+            last.extend(info.further_databases().max().map(|database| (member.id, database)));
+        }
+        Ok(last)
+    }
+
+    /// Fails unless each node of a target's shard has the databases that its sources use.
+    pub(crate) fn require_databases(&mut self, moves: &[Move]) -> io::Result<()> {
+        let last = self.last_databases()?;
+        let needs = moves.iter().filter_map(|it| Some((it.from, it.to, *last.get(&it.from)?)));
+        for (from, to, database) in BTreeSet::from_iter(needs) {
+            let source = self.called(&from);
+            for node in self.members.iter_mut().filter(|m| m.master.unwrap_or(m.id) == to) {
+                node.peer.require_database(database, &source)?;
             }
         }
         Ok(())

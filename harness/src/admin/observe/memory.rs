@@ -37,11 +37,12 @@ impl Reading {
 
     /// Whether it is known to have a key that its policy lets it evict.
     pub(crate) fn has_keys_to_evict(&self) -> bool {
-        let Some((policy, keys)) = self.field("maxmemory_policy").zip(self.field("db0")) else {
-            return false;
-        };
-        let some_expire = keys.split(',').all(|part| part != "expires=0");
-        policy.starts_with("allkeys") || policy.starts_with("volatile") && some_expire
+        let (Some(policy), Ok(info)) = (self.field("maxmemory_policy"), &self.info) else { return false };
+        let mut databases = info.further_databases().chain([0]).filter_map(|n| info.field(&format!("db{n}")));
+        databases.any(|keys| {
+            let some_expire = keys.split(',').all(|part| part != "expires=0");
+            policy.starts_with("allkeys") || policy.starts_with("volatile") && some_expire
+        })
     }
 
     /// Returns the number of keys that it has evicted since its start.

@@ -120,7 +120,7 @@ fn repair(
 ) -> io::Result<()> {
     let wanted = options.wanted;
     let (mut survey, mut health, mut hidden) = with_hidden((survey, health))?;
-    survey.uses_one_database()?;
+    survey.last_databases()?;
     report(console, &survey, &health, wanted.search_multiple_owners);
     if let Some(text) = left_unfinished(&mut survey)? {
         let other =

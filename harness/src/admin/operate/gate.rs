@@ -37,6 +37,7 @@ enum Scope {
 pub(super) struct Gate {
     scope: Scope,
     stall_time: Duration,
+    accepts_evictions: bool,
     access: Access,
     /// The addresses at which a survey can begin.
     entries: Vec<String>,
@@ -55,13 +56,19 @@ impl Gate {
         Self {
             scope: if how.plan_first == PlanFirst::Nothing { Scope::HandOver } else { Scope::All },
             stall_time,
+            accepts_evictions: false,
             access: Access { patience: survey.access.patience.min(REPLY_TIMEOUT), ..survey.access.clone() },
             entries: [survey.entry.clone()].into_iter().chain(others).collect(),
-            shards: survey.masters().map(|master| (master.id, jobs::shard(survey, master.id))).collect(),
+            shards: jobs::all_shards(survey),
             survey: None,
             pair: None,
             filling: Filling::default(),
         }
+    }
+
+    /// Returns this gate for an operator that may accept that targets evict keys.
+    pub(super) fn with_evictions(self, accepts_evictions: bool) -> Self {
+        Self { accepts_evictions, ..self }
     }
 
     /// Returns this gate for finishing the moves that an earlier run has left open.
@@ -158,7 +165,9 @@ impl Gate {
         let shards = pair
             .map(|id| self.shards.values().find(|shard| shard.contains(&id)).cloned().unwrap_or_default());
         let (scope, mut filling) = (self.scope, Filling::default());
+        let accepts_evictions = self.accepts_evictions;
         let counts = |reason: &Reason| match scope {
+            _ if accepts_evictions && reason.is_eviction() => false,
             Scope::All => reason.concerns(is_atomic),
             Scope::Lasting => !reason.is_transient(),
             Scope::HandOver => reason.fails_hand_over(),
@@ -182,6 +191,9 @@ impl Gate {
             (answer, filling) = readiness::of_next_move(now, pair, slots, is_first)?;
             Ok(answer)
         })?;
+        if accepts_evictions {
+            filling.allow_evictions();
+        }
         self.filling = filling;
         Ok(has_waited)
     }

@@ -28,6 +28,7 @@ mod replace;
 mod run;
 mod slots;
 mod strategy;
+mod tally;
 mod unplanned;
 mod watch;
 

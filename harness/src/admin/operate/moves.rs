@@ -12,6 +12,7 @@ use slotproof_model::{NodeId, SLOTS, Slot};
 use super::atomic::Migration;
 use super::gate::Gate;
 use super::kept::{read_back, with_doubts};
+use super::tally::Tally;
 use super::{MigrationOptions, Run, change, found_jobs};
 use crate::admin::manager::choose::{self, all_sources, master, number, taken, unknown};
 use crate::admin::manager::health::report;
@@ -20,7 +21,8 @@ use crate::admin::manager::{
     Console, Health, MAX_LISTED_SLOTS, Member, MoveOptions, OpenSlot, Progress, Rebalance, Reshard, Survey,
     accepted, counted, failed, is_doubt, jobs, ranges_text, set_of, wait_for_agreement,
 };
-use crate::admin::planner::{self, Choice, Strategy};
+use crate::admin::observe::Reading;
+use crate::admin::planner::{self, Choice, MoveTerms, Strategy};
 use crate::admin::reshard::{Access, Checked, Move, MoveStep, Operator, has_saved_journals};
 use crate::text::list;
 
@@ -229,12 +231,13 @@ fn plan_and_choose(
     }
     let may_be_atomic = options.wanted()? != Strategy::KeyByKey;
     gate(survey, options).before_plan(console, survey, plan, may_be_atomic)?;
-    let strategy = options.possible(console, survey, plan)?;
-    planner::choose(console, survey, plan, &options.moves, strategy)
+    survey.require_databases(plan)?;
+    let terms = MoveTerms { strategy: options.possible(console, survey, plan)?, ..options.terms()? };
+    planner::choose(console, survey, plan, &options.moves, terms)
 }
 
 fn gate(survey: &Survey, options: &MigrationOptions) -> Gate {
-    Gate::new(survey, &options.moves, options.stall_time)
+    Gate::new(survey, &options.moves, options.stall_time).with_evictions(options.accept_evictions)
 }
 
 /// Makes the moves in the chosen way.
@@ -248,15 +251,31 @@ fn make(
     // The plan and the questions have taken time.
     jobs::none_under_way(survey)?;
     let gate = gate(survey, options);
-    match atomic {
+    let targets = BTreeSet::from_iter(plan.iter().map(|it| it.to).filter(|_| options.accept_evictions));
+    let evicted = count_evictions(survey, &targets);
+    let console = &mut Tally::new(console, survey, plan, &checked);
+    let ended = match atomic {
         Some(atomic) => Migration::new(console, survey, options.stall_time).behind(gate).run(
             atomic,
             plan,
             checked.targets_were_empty,
         ),
-        None => move_keys(console, survey, &options.moves, plan, checked, gate),
-    }?;
+        None => move_keys(console, survey, options, plan, checked, gate),
+    };
+    if let keys @ 1.. = count_evictions(survey, &targets).saturating_sub(evicted) {
+        console.say(format_args!(
+            "[WARNING] The targets have evicted {} meanwhile.",
+            counted(keys as usize, "key")
+        ));
+    }
+    ended?;
     Ok(format!("Moved {}. Next: slotproof audit {}", counted(plan.len(), "slot"), quote(&survey.entry)))
+}
+
+/// Returns how many keys these masters have evicted since their start, as far as they tell.
+fn count_evictions(survey: &mut Survey, masters: &BTreeSet<NodeId>) -> u64 {
+    let count = |id| survey.peer(id).and_then(Reading::of_info).ok()?.evicted_keys();
+    masters.iter().filter_map(count).fold(0, u64::saturating_add)
 }
 
 /// Finishes interrupted moves, and returns the survey of a cluster without faults.
@@ -273,7 +292,7 @@ fn put_in_order(
     // Any open slot is finished below, and must not belong to a run that is still at work.
     run.begin_with_all(console, &Survey::take(entry, access)?)?;
     let (mut survey, mut health) = wait_for_agreement(entry, access)?;
-    survey.uses_one_database()?;
+    survey.last_databases()?;
     report(console, &survey, &health, false);
     if found_jobs::wait_for(console, &mut survey, how.yes, options.stall_time)? {
         (survey, health) = look_again(&survey)?;
@@ -292,7 +311,7 @@ fn put_in_order(
         move_keys(
             console,
             &survey,
-            how,
+            options,
             &unfinished,
             Checked::default(),
             gate(&survey, options).for_open_slots(),
@@ -361,14 +380,15 @@ fn finishable(open: &OpenSlot) -> Option<Move> {
 fn move_keys(
     console: &mut dyn Console,
     survey: &Survey,
-    how: &MoveOptions,
+    options: &MigrationOptions,
     plan: &[Move],
     checked: Checked,
     mut gate: Gate,
 ) -> io::Result<()> {
     gate.before_keys(console, plan)?;
-    let mut operator = operator(survey, how)?;
+    let mut operator = operator(survey, &options.moves)?;
     operator.checked = checked;
+    operator.max_rate = options.max_rate;
     let planned: BTreeMap<u16, &Move> = plan.iter().map(|it| (it.slot, it)).collect();
     // The slots that were begun and are not done.
     let mut begun: BTreeMap<u16, Told> = BTreeMap::new();

@@ -1,13 +1,14 @@
 //! The options that say how `reshard` and `rebalance` move slots, and the way that follows from them.
 
 use std::io;
+use std::num::NonZeroU32;
 use std::time::Duration;
 
 use slotproof_model::recipe::Atomic;
 
 use crate::admin::manager::{Console, MoveOptions, PlanFirst, Survey, failed, jobs};
 use crate::admin::observe::Reading;
-use crate::admin::planner::Strategy;
+use crate::admin::planner::{MoveTerms, Strategy};
 use crate::admin::reshard::Move;
 
 /// All options of `reshard` and `rebalance`. Begin with the default, and set fields.
@@ -21,11 +22,22 @@ pub struct MigrationOptions {
     pub strategy: Strategy,
     /// How long a job of an atomic migration may make no progress before it is cancelled.
     pub stall_time: Duration,
+    /// The greatest number of keys that move in a second. With a limit, slots move key by key.
+    pub max_rate: Option<NonZeroU32>,
+    /// Whether a target may evict keys to make room. Then slots move key by key, unless the atomic
+    /// migration is chosen, because a hand-over is undone at a full target.
+    pub accept_evictions: bool,
 }
 
 impl Default for MigrationOptions {
     fn default() -> Self {
-        Self { moves: MoveOptions::default(), strategy: Strategy::Auto, stall_time: Duration::from_secs(300) }
+        Self {
+            moves: MoveOptions::default(),
+            strategy: Strategy::Auto,
+            stall_time: Duration::from_secs(300),
+            max_rate: None,
+            accept_evictions: false,
+        }
     }
 }
 
@@ -43,15 +55,32 @@ impl MigrationOptions {
     pub fn wanted(&self) -> io::Result<Strategy> {
         let MoveOptions { timeout_ms, pipeline, replace, .. } = self.moves;
         let has_timeout = timeout_ms != MoveOptions::default().timeout_ms;
-        let of_migrate =
-            [("--pipeline", pipeline.is_some()), ("--timeout", has_timeout), ("--replace", replace)];
+        let of_migrate = [
+            ("--pipeline", pipeline.is_some()),
+            ("--timeout", has_timeout),
+            ("--replace", replace),
+            ("--max-rate", self.max_rate.is_some()),
+        ];
         match (self.strategy, of_migrate.iter().find(|(_, is_given)| *is_given)) {
             (Strategy::Atomic, Some((option, _))) => Err(failed(format!(
                 "{option} is one of the options of MIGRATE, and an atomic migration sends none"
             ))),
             (_, Some(_)) => Ok(Strategy::KeyByKey),
+            (Strategy::Auto, None) if self.accept_evictions => Ok(Strategy::KeyByKey),
             (strategy, None) => Ok(strategy),
         }
+    }
+
+    /// Returns what a plan needs to know of these options.
+    ///
+    /// # Errors
+    /// As [`Self::wanted`].
+    pub fn terms(&self) -> io::Result<MoveTerms> {
+        Ok(MoveTerms {
+            strategy: self.wanted()?,
+            max_rate: self.max_rate,
+            accept_evictions: self.accept_evictions,
+        })
     }
 
     /// Like [`Self::wanted`], and leaves out an atomic migration that the nodes would refuse.

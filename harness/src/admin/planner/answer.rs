@@ -12,7 +12,7 @@ use super::harmful;
 use super::notes::Notes;
 use super::snapshot::Snapshot;
 use super::trial::Round;
-use super::tried::{Cause, Finding, Harm, Tried};
+use super::tried::{Cause, Finding, Harm, NOT_BUILT, Tried};
 use super::{Faults, Limits, Tool};
 use crate::admin::manager::counted;
 
@@ -138,7 +138,7 @@ impl Answer {
     }
 
     /// Returns what the searches of the remedy at this position show.
-    fn evidence_of_remedy(&self, position: usize) -> String {
+    pub(super) fn evidence_of_remedy(&self, position: usize) -> String {
         let avoided = self.trials.iter().filter(|tried| tried.remedy == Some(position));
         in_words(&Vec::from_iter(avoided.filter_map(|tried| tried.remedy_evidence)))
     }
@@ -245,7 +245,8 @@ impl Answer {
         for fault in self.faults_without_remedy() {
             text += &format!("\n    {}, no remedy was found.", if_fault(fault));
         }
-        let open = || self.trials.iter().filter(|t| self.safe && !t.complete && t.has_world());
+        let is_safe = self.worst_of_search() < Harm::Unreachable;
+        let open = || self.trials.iter().filter(|t| is_safe && !t.complete && t.has_world());
         for fault in BTreeSet::from_iter(open().map(|t| &t.fault)) {
             let worlds = Vec::from_iter(open().filter(|t| t.fault == *fault));
             text += &format!("\n    {}: {}.", if_fault(fault), how_far(&worlds));
@@ -253,10 +254,11 @@ impl Answer {
         text
     }
 
-    /// Returns a line for each way to avoid a harm.
+    /// Returns a line for each way to avoid a harm that does not remove its risk.
     pub(super) fn advice(&self) -> impl Iterator<Item = String> {
         let part = if self.one_way_avoids_all() { "it" } else { "a part of it" };
-        let all = self.remedies.iter().enumerate();
+        let is_cure = |n: usize| self.trials.iter().any(|it| it.remedy == Some(n) && it.cure.is_some());
+        let all = self.remedies.iter().enumerate().filter(move |(n, _)| !is_cure(*n));
         all.map(move |(n, remedy)| {
             format!("This avoids {part}: {} ({}).", remedy.text, self.evidence_of_remedy(n))
         })
@@ -268,36 +270,27 @@ impl Answer {
 
     /// Returns the harmful faults against which no way helps, if there are ways against others.
     fn faults_without_remedy(&self) -> BTreeSet<&str> {
-        let harmful = self.of_change().filter(|t| t.harm() >= Harm::Unreachable && !self.remedies.is_empty());
+        let searched = self.of_change().filter(|t| !t.is_of_setup && !self.remedies.is_empty());
+        let harmful = searched.filter(|t| t.harm() >= Harm::Unreachable);
         let is_left = |t: &&Tried| self.remedies.iter().all(|remedy| !remedy.against.contains(&t.fault));
         harmful.filter(is_left).map(|t| t.fault.as_str()).collect()
     }
 
-    /// Warns of masters that lose keys if they start again.
-    pub(super) fn restart_warning(&self) -> Option<String> {
+    /// Warns of masters that lose keys if they start again. A report has this among its risks.
+    fn restart_warning(&self) -> Option<String> {
         let (first, others) = self.without_append_only_file.split_first()?;
-        let others = if others.is_empty() {
-            String::new()
-        } else {
-            format!(" and {}", counted(others.len(), "other master"))
-        };
-        let unmet = if self.safe && self.complete { " So SAFE does not cover such a restart." } else { "" };
-        let moved = match self.complete && !self.has_worlds() {
-            true => "also to moved keys. A target that saves snapshots saves one before it takes the slots",
-            false => "also keys that have just moved there. Set `appendonly yes` first",
+        let others = match others.len() {
+            0 => String::new(),
+            others => format!(" and {}", counted(others, "other master")),
         };
         Some(format!(
-            "[WARNING] A restart does not keep the data of {first}{others}: `appendonly` is off.{unmet} A restart loses the writes since the last snapshot, {moved}."
+            "[WARNING] A restart does not keep the data of {first}{others}: `appendonly` is off. It loses the writes since the last snapshot."
         ))
     }
 
-    /// Warns of the other files from which a node may not start again with all its keys. The plan of a
-    /// hand-over has no worlds, and compares the files itself.
-    pub(super) fn file_warnings(&self, notes: &Notes) -> Vec<String> {
-        match self.has_worlds() {
-            true => notes.weak_files.warnings(self.faults, self.without_append_only_file.is_empty()),
-            false => Vec::new(),
-        }
+    /// Returns the worst harm of the change, apart from what the files and the replicas of the cluster cause.
+    pub(super) fn worst_of_search(&self) -> Harm {
+        self.of_change().filter(|it| !it.is_of_setup).map(Tried::harm).max().unwrap_or_default()
     }
 
     fn why_unknown(&self) -> String {
@@ -305,6 +298,7 @@ impl Answer {
             self.trials.iter().filter(|it| is_it(it)).find_map(|it| it.bounds.first())
         };
         match (first(|it| !it.has_world()), first(Tried::shows_nothing)) {
+            (Some(why), _) if why == NOT_BUILT => why.clone(),
             (Some(why), _) => format!("the theorem of the hand-over does not apply, because {why}"),
             (_, Some(why)) => format!("a world shows nothing about the change, because {why}"),
             _ if self.trials.iter().all(|it| it.complete) => {
@@ -323,8 +317,11 @@ impl Answer {
     pub(super) fn headline(&self, notes: &Notes) -> String {
         let against = self.faults.against();
         let far = if notes.unchecked.is_empty() { "" } else { ", as far as it could be checked" };
-        let may_lose = !self.without_append_only_file.is_empty() || !self.file_warnings(notes).is_empty();
-        let restart = may_lose.then_some("a restart keeps the data");
+        // A condition that is known to be false would make the verdict empty.
+        let loses_writes = notes.exposure.loses_writes(self.faults)
+            || !self.without_append_only_file.is_empty() && !notes.exposure.is_in_doubt(self.faults);
+        let restart =
+            (!loses_writes && notes.exposure.is_in_doubt(self.faults)).then_some("a restart keeps the data");
         let conditions = restart.into_iter().chain(notes.conditions.iter().map(String::as_str));
         let condition: String = conditions.map(|text| format!(", if {text}")).collect();
         let except =
@@ -332,7 +329,8 @@ impl Answer {
                 true => ", except what a master had not sent to its replica when it crashed",
                 false => "",
             };
-        let unless = match self.harmful_in_any_case().is_empty() {
+        let evicted = if notes.evicts { ", except those that a target evicts" } else { "" };
+        let unless = match self.harmful_in_any_case().is_empty() && !loses_writes {
             true => "",
             false => ", unless the crashes would harm these keys without this change too",
         };
@@ -346,7 +344,10 @@ impl Answer {
                     0 => String::new(),
                     n => format!(" Only sampled, without races: {n} of {} worlds.", self.searches().len()),
                 };
-                (format!("SAFE {against}{far}{condition}: {finds}{except}{unless}.{sampled}"), Harm::None)
+                (
+                    format!("SAFE {against}{far}{condition}: {finds}{evicted}{except}{unless}.{sampled}"),
+                    Harm::None,
+                )
             }
             (false, true) => (
                 format!("NOT SAFE, even without a fault: {}.", self.without_faults.sentence()),
@@ -357,7 +358,7 @@ impl Answer {
             }
         };
         let others: Vec<&str> =
-            self.harms().into_iter().filter(|harm| *harm != named).map(Harm::sentence).collect();
+            self.harms().into_iter().filter(|harm| *harm != named).map(Harm::noun).collect();
         if others.is_empty() { first } else { format!("{first} Also found: {}.", others.join("; ")) }
     }
 }

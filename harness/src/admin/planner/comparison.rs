@@ -27,11 +27,19 @@ pub struct Comparison {
     pub reason: String,
     /// The versions and options that are assumed for another program than `slotproof cluster`.
     pub program: Option<&'static str>,
-    /// The result of each way that was explored.
+    /// What clients notice of the planned way while nothing fails, as a sentence without its full stop.
+    pub clients_notice: &'static str,
+    /// When the atomic migration is the better choice, if it is possible and not planned.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub atomic_advice: Option<String>,
+    /// The result of each way that was considered. One that was not explored has no evidence.
     pub ways: Vec<Outcome>,
     /// Whether the text leaves the comparison out, because no server has an atomic migration.
     #[serde(skip)]
     pub(super) is_trivial: bool,
+    /// Whether the way is the default or was asked for, so that a short answer gives no reason.
+    #[serde(skip)]
+    pub(super) is_plain: bool,
 }
 
 /// The result of a comparison.
@@ -72,6 +80,9 @@ pub struct Outcome {
     pub without_faults: Harm,
     /// The worst that can happen with or without a fault.
     pub with_faults: Harm,
+    /// Like [`Self::with_faults`], without the harm that files and replicas cause with each way.
+    #[serde(skip)]
+    pub(super) of_search: Harm,
     /// The faults after which clients notice harm, the worst first.
     pub losses: Vec<Loss>,
     /// Events that were not explored.
@@ -93,12 +104,12 @@ impl Outcome {
     /// clients notice.
     fn rank(&self) -> (Harm, Harm) {
         let from = |harm: Harm, least: Harm| if harm >= least { harm } else { Harm::None };
-        (from(self.without_faults, Harm::Unreachable), from(self.with_faults, Harm::KeyReturns))
+        (from(self.without_faults, Harm::Unreachable), from(self.of_search, Harm::KeyReturns))
     }
 
     /// Whether no further search could find a worse harm with a fault.
     fn is_settled(&self) -> bool {
-        self.complete || self.with_faults == Harm::KeyLost
+        self.complete || self.of_search == Harm::KeyLost
     }
 
     /// Describes the worst harm, as a part of a sentence.
@@ -107,7 +118,7 @@ impl Outcome {
             (Harm::None, Harm::None) if self.evidence == Evidence::Sampled => {
                 "no loss was found, but some worlds were only sampled".into()
             }
-            (Harm::None, Harm::None) if self.complete => "clients find every key".into(),
+            (Harm::None, Harm::None) if self.complete => "the method itself loses no key".into(),
             (Harm::None, Harm::None) => "no loss was found, but a search or a check is incomplete".into(),
             (Harm::None, harm) => format!("at worst {}", harm.sentence()),
             (harm, _) => format!("even without a fault {}", harm.sentence()),
@@ -135,9 +146,35 @@ pub(super) fn compare(atomic: &Outcome, key_by_key: &Outcome) -> (Safer, String,
     (safer, reason, if is_better { Strategy::Atomic } else { Strategy::KeyByKey })
 }
 
+/// Says what clients notice of a way while nothing fails.
+pub(super) fn clients_notice(atomic: Option<Atomic>) -> &'static str {
+    match atomic {
+        None => "Clients get ASK while a slot is open, and TRYAGAIN for a command with several of its keys",
+        Some(Atomic::HandOver) => {
+            "Clients of these slots wait for a moment at the hand-over, and then get MOVED"
+        }
+        Some(_) => {
+            "The source pauses all its writes while the slots change their owner, and then sends MOVED"
+        }
+    }
+}
+
 impl Comparison {
+    /// Like [`Self::choice`], and says nothing about a way that needs no reason.
+    pub(super) fn choice_in_short(&self) -> Vec<String> {
+        let mut lines = self.choice();
+        lines.truncate(if self.is_plain { self.program.iter().count() } else { usize::MAX });
+        lines
+    }
+
+    /// Says what clients notice, and when another way suits them better.
+    pub(super) fn for_clients(&self) -> String {
+        let advice = self.atomic_advice.as_ref().map(|advice| format!(" {advice}."));
+        format!("{}.{}", self.clients_notice, advice.unwrap_or_default())
+    }
+
     /// Returns the lines that say which way is planned, and why.
-    pub(super) fn choice(&self) -> Vec<String> {
+    fn choice(&self) -> Vec<String> {
         let mut lines: Vec<String> =
             self.program.iter().map(|it| format!("The plan assumes {it}.")).collect();
         if self.is_trivial {
@@ -161,7 +198,7 @@ impl Comparison {
 
     /// Returns the comparison as lines of text.
     pub(super) fn lines(&self) -> Vec<String> {
-        let mut lines = self.choice();
+        let mut lines = [self.choice(), vec![self.for_clients()]].concat();
         for other in self.ways.iter().filter(|it| it.way != self.planned && !it.losses.is_empty()) {
             lines.push(format!("What the other method can do (--migration {} shows the steps):", other.way));
             let named = other.losses.iter().take(MAX_NAMED);
@@ -190,6 +227,7 @@ mod tests {
             worlds: Totals::of(&[]),
             without_faults,
             with_faults,
+            of_search: with_faults,
             losses: Vec::new(),
             not_tried: Vec::new(),
         };

@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use slotproof_model::NodeId;
 
 use super::cluster::Cluster;
+use super::exposure::Exposure;
 use super::notes::Notes;
-use super::restarts::WeakFiles;
 use super::snapshot::{Facts, Node, Snapshot};
 use super::words::several;
 use crate::admin::manager::{Survey, old_votes};
@@ -16,7 +16,7 @@ use crate::admin::readiness::broken_replica;
 
 /// Returns the warnings that hold for any change of this cluster.
 pub(super) fn notes(snapshot: &Cluster, facts: &Facts) -> Notes {
-    let mut notes = Notes { weak_files: WeakFiles::of(snapshot, facts), ..Notes::default() };
+    let mut notes = Notes { exposure: Exposure::of(snapshot, facts), ..Notes::default() };
     let running = || snapshot.nodes.iter().filter(|n| !n.is_down);
     for replica in running() {
         let master = || replica.master.map_or("?", |master| snapshot.address(&master));
@@ -45,11 +45,6 @@ pub(super) fn notes(snapshot: &Cluster, facts: &Facts) -> Notes {
         &|n| n.server.hides_rules(),
         "The directive cluster-rules",
         "redis_7_0. Allow CONFIG GET to plan with the real value",
-    );
-    assume(
-        &|n| n.is_master() && facts.reading(&n.id).and_then(Reading::has_aof).is_none(),
-        "The directive appendonly",
-        "that it is off",
     );
     assume(
         &|n| facts.field(&n.id, "cluster_current_epoch").is_none(),

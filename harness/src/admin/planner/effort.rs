@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::report::Report;
 use super::request::Limits;
+use super::tried::Harm;
 use crate::admin::manager::Console;
 use crate::report::check::limits::Limit;
 
@@ -25,8 +26,9 @@ pub(super) fn with_processor_time<T>(
         let used =
             processor_time().zip(before).map_or(wanted, |(after, before)| after.saturating_sub(before));
         let answer = &planned.0.answer;
+        let is_asked = planned.0.needs_accept_crashes && answer.worst_of_search() < Harm::Unreachable;
         let mut cut_off = answer.trials.iter().filter(|tried| tried.stopped_by == Some(Limit::Time));
-        let is_open = cut_off.any(|tried| answer.safe || tried.is_without_fault());
+        let is_open = cut_off.any(|tried| is_asked || tried.is_without_fault());
         let Some(time) = longer(limits.time, wanted, used).filter(|_| is_open) else { return Ok(planned) };
         console.say(format_args!(
             "The plan got only {used:.1?} of processor time. Planning again, for up to {time:.0?}."

@@ -241,7 +241,9 @@ impl Part for Successor {
         let mut ways = Vec::new();
         if self.how != manager::Way::Agreed && !self.master_is_down {
             let text = "Use neither --force nor --takeover: the master then stops all writes until the replica has them";
-            ways.push((text.to_string(), Way { agreed: true, ..way.clone() }));
+            let command =
+                format!("slotproof cluster failover {}", manager::quote(snapshot.address(&self.replica)));
+            ways.push((text.to_string(), Way { agreed: true, command: Some(command), ..way.clone() }));
         }
         ways.extend(super::part::hardened(snapshot, way));
         ways

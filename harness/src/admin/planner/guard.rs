@@ -8,11 +8,12 @@ use std::io;
 use super::effort::with_processor_time;
 use super::moves::{Choice, Moves};
 use super::tried::{Harm, Tried};
-use super::{By, Faults, Limits, Report, Strategy, Tool};
+use super::{By, Faults, Limits, MoveTerms, Report, Strategy, Tool};
 use crate::admin::manager::replacement::Replacement;
 use crate::admin::manager::{Console, MoveOptions, PlanFirst, Survey, WayOn, accepted};
 use crate::admin::reshard::Move;
 use crate::report::check::limits::Limit;
+use crate::text::wrapped;
 
 /// Returns the way in which the slots are to move. Returns an error if they can lose keys in this way,
 /// or hide them from clients. An operator at a terminal may accept what only happens if something crashes
@@ -25,17 +26,27 @@ pub(crate) fn choose(
     survey: &mut Survey,
     moves: &[Move],
     how: &MoveOptions,
-    wanted: Strategy,
+    terms: MoveTerms,
 ) -> io::Result<Choice> {
+    let wanted = terms.strategy;
     let members = survey.members.len();
     let is_whole = |survey: &Survey| survey.members.len() == members;
     let crashes = match how.plan_first {
-        PlanFirst::Nothing if wanted == Strategy::KeyByKey => return Ok(Choice::default()),
         PlanFirst::Nothing => {
-            return match Moves::read(survey, moves, Tool::Slotproof, wanted) {
-                Ok((moves, _)) => Ok(Choice { atomic: moves.without_plan(survey)?, ..Choice::default() }),
+            return match Moves::read(survey, moves, Tool::Slotproof, terms) {
+                Ok((moves, _)) => {
+                    moves
+                        .removable()
+                        .iter()
+                        .for_each(|lines| console.say(format_args!("{}", wrapped(lines))));
+                    Ok(Choice { atomic: moves.without_plan(survey)?, ..Choice::default() })
+                }
                 // A node that does not show its version may lack the atomic migration.
-                Err(_) if wanted == Strategy::Auto && is_whole(survey) => Ok(Choice::default()),
+                Err(_) if wanted != Strategy::Atomic && is_whole(survey) => Ok(Choice::default()),
+                Err(_) if wanted == Strategy::KeyByKey => survey.again().map(|again| {
+                    *survey = again;
+                    Choice::default()
+                }),
                 Err(e) => Err(e),
             };
         }
@@ -46,7 +57,7 @@ pub(crate) fn choose(
     let faults = Faults { crashes, ..Faults::default() };
     let limits = Limits { faults, by: By::Slotproof, time: how.plan_time };
     let (report, choice) = with_processor_time(console, limits, |limits| {
-        let read = Moves::read(survey, moves, Tool::Slotproof, wanted);
+        let read = Moves::read(survey, moves, Tool::Slotproof, terms);
         if let (Err(e), Strategy::Atomic) = (&read, wanted) {
             return Err(io::Error::new(e.kind(), format!("{e}\nNo slot was moved")));
         }
@@ -122,15 +133,20 @@ fn judge(
         return refuse(&format!("it is not known {question}"), "--no-plan", WayOn::Repeat);
     }
     let mut open = answer.trials.iter().filter(|tried| !tried.complete);
-    if let Some(tried) = open.clone().find(|tried| tried.has_world() && tried.is_without_fault()) {
+    if let Some(tried) = open
+        .clone()
+        .find(|tried| tried.is_without_fault() && (tried.has_world() || tried.stopped_by.is_some()))
+    {
         return refuse(
             &format!("it is not known whether this is safe even if nothing fails: {}", why_open(tried)),
             "--no-plan",
             if tried.stopped_by == Some(Limit::Time) { WayOn::MoreTime } else { WayOn::ReadPlan },
         );
     }
+    let is_safe = answer.worst_of_search() < Harm::Unreachable;
     let risk = match open.next() {
-        _ if !answer.safe => "this would not be safe if something crashes meanwhile".into(),
+        _ if !report.needs_accept_crashes => return Ok(()),
+        _ if !is_safe => "this would not be safe if something crashes meanwhile".into(),
         Some(tried) => format!(
             "it is not known whether this is safe if something crashes meanwhile: {}",
             why_open(tried)
@@ -142,16 +158,16 @@ fn judge(
     {
         return Ok(());
     }
-    let next = if answer.safe && report.needs_more_time() { WayOn::MoreTime } else { WayOn::AcceptCrashes };
+    let next = if is_safe && report.needs_more_time() { WayOn::MoreTime } else { WayOn::AcceptCrashes };
     refuse(&risk, "--accept-crashes", next)
 }
 
 /// Says why a part of a plan has no result.
 fn why_open(tried: &Tried) -> &'static str {
     match tried.stopped_by {
+        Some(Limit::Time) => "the search was not finished (--plan-time gives it more time)",
         _ if !tried.has_world() => "the theorem does not apply",
         _ if tried.shows_nothing() => "a world shows nothing about the change",
-        Some(Limit::Time) => "the search was not finished (--plan-time gives it more time)",
         _ => "a world is too large for a plan",
     }
 }

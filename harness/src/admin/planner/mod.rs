@@ -16,7 +16,9 @@ mod delays;
 mod doubts;
 mod draft;
 mod effort;
+mod estimate;
 mod evidence;
+mod exposure;
 mod failover;
 mod faults;
 mod guard;
@@ -34,7 +36,7 @@ mod repair;
 mod replace;
 mod report;
 mod request;
-mod restarts;
+mod risks;
 mod saved;
 mod server;
 mod settings;
@@ -65,7 +67,9 @@ use crate::admin::reshard::{Access, Move};
 pub use answer::{Answer, Remedy};
 use cluster::Cluster;
 pub use comparison::{Comparison, Loss, Outcome, Safer};
+pub use estimate::Estimate;
 pub use evidence::{Conditions, Evidence, Totals};
+pub use exposure::Removable;
 pub use faults::Faults;
 pub(crate) use guard::{allow_replacement, choose};
 pub(crate) use moves::Choice;
@@ -76,7 +80,8 @@ pub(crate) use repair::{CheckedRepair, Checker, Sight, examine};
 pub use repair::{Repair, Treatment, plan_repair};
 pub use replace::report_replacement;
 pub use report::Report;
-pub use request::{Change, Limits};
+pub use request::{Change, Limits, MoveTerms};
+pub use risks::Risks;
 pub use saved::SavedCluster;
 pub use server::{RulesUsed, Server};
 pub use snapshot::{Node, Snapshot};
@@ -118,9 +123,24 @@ pub fn report_for(
     tool: Tool,
     strategy: Strategy,
 ) -> io::Result<Report> {
+    report_with(entry, access, change, limits, tool, strategy.into())
+}
+
+/// Like [`report_for`], with all terms of a move.
+///
+/// # Errors
+/// As [`report_for`].
+pub fn report_with(
+    entry: &str,
+    access: &Access,
+    change: &Change,
+    limits: &Limits,
+    tool: Tool,
+    terms: MoveTerms,
+) -> io::Result<Report> {
     let way = Way { tool, ..Way::default() };
     let (mut survey, health) = at_rest(entry, access)?;
-    let how = (limits, tool, strategy);
+    let how = (limits, tool, terms);
     let (gone, part, steps): (_, Box<dyn Part>, _) = match change {
         Change::Reshard(wanted) => return plan_moves(survey, &health, |it| wanted.moves(it), how),
         Change::Rebalance(wanted) => return plan_moves(survey, &health, |it| wanted.moves(it), how),
@@ -147,7 +167,9 @@ pub fn report_for(
     notes.warnings.extend(readiness::after_steps(&mut survey, &steps)?.into_warnings()?);
     doubts::name_silent_masters(&snapshot, &survey, gone, &mut notes);
     // The worlds of a removal have no elections.
-    if matches!(change, Change::Failover(_)) {
+    if let (Change::Failover(_), [replica, ..]) = (change, &survey.members[..]) {
+        notes.exposure.narrow_to([gone]);
+        notes.losses.extend(notes.exposure.loss_of_promotion(gone, replica.id, limits.faults));
         doubts::assume_silent_replicas_run(&mut snapshot, &mut notes);
     }
     study::answer(&snapshot, entry, &[part], (limits, way), notes)
@@ -172,8 +194,23 @@ pub fn report_slots(
     tool: Tool,
     strategy: Strategy,
 ) -> io::Result<Report> {
+    report_slots_with(entry, access, (slots, to), limits, tool, strategy.into())
+}
+
+/// Like [`report_slots`], with all terms of a move.
+///
+/// # Errors
+/// As [`report_slots`].
+pub fn report_slots_with(
+    entry: &str,
+    access: &Access,
+    (slots, to): (&[u16], &str),
+    limits: &Limits,
+    tool: Tool,
+    terms: MoveTerms,
+) -> io::Result<Report> {
     let (slots, (survey, health)) = (existing(slots)?, at_rest(entry, access)?);
-    plan_moves(survey, &health, |it| moves_of_slots(it, &slots, to), (limits, tool, strategy))
+    plan_moves(survey, &health, |it| moves_of_slots(it, &slots, to), (limits, tool, terms))
 }
 
 fn moves_of_slots(survey: &Survey, slots: &SlotSet, to: &str) -> io::Result<Vec<Move>> {
@@ -230,7 +267,8 @@ impl SavedCluster {
         let (mut survey, cluster, notes) = self.read()?;
         in_order(&survey, &Health::seen(&survey))?;
         let moves = moves(&survey)?;
-        Moves::new(&mut survey, (cluster, notes), &moves, tool, strategy)?.plan_saved(&mut survey, limits)
+        Moves::new(&mut survey, (cluster, notes), &moves, tool, strategy.into())?
+            .plan_saved(&mut survey, limits)
     }
 
     fn plan_saved_part<P: Part + 'static>(
@@ -256,12 +294,12 @@ fn plan_moves(
     mut survey: Survey,
     health: &Health,
     moves: impl FnOnce(&Survey) -> io::Result<Vec<Move>>,
-    (limits, tool, strategy): (&Limits, Tool, Strategy),
+    (limits, tool, terms): (&Limits, Tool, MoveTerms),
 ) -> io::Result<Report> {
     in_order(&survey, health)?;
-    survey.uses_one_database()?;
     let moves = moves(&survey)?;
-    let (moves, facts) = Moves::read(&mut survey, &moves, tool, strategy)?;
+    survey.require_databases(&moves)?;
+    let (moves, facts) = Moves::read(&mut survey, &moves, tool, terms)?;
     Ok(moves.plan(&mut survey, &facts, limits)?.0)
 }
 

@@ -8,13 +8,19 @@ use std::time::Instant;
 use slotproof_model::recipe::Atomic;
 
 use super::cluster::Cluster;
-use super::comparison::{Comparison, Outcome, Safer, compare};
+use super::comparison::{Comparison, Outcome, Safer, clients_notice, compare};
+use super::estimate::{Costs, Estimate, Load, round_trip};
 use super::notes::Notes;
 use super::preflight::ByWay;
 use super::report::Report;
+use super::request::MoveTerms;
+use super::risks::removable_lines;
 use super::snapshot::Facts;
 use super::strategy::{Strategy, Tool};
-use super::{Answer, Faults, Limits, Part, Way, doubts, handover, preflight, slots, study, unforwarded};
+use super::tried::{Harm, Tried};
+use super::{
+    Answer, Evidence, Faults, Limits, Part, Way, doubts, handover, preflight, slots, study, unforwarded,
+};
 use crate::admin::manager::{Survey, jobs};
 use crate::admin::readiness;
 use crate::admin::reshard::{Checked, Move};
@@ -34,10 +40,13 @@ pub(super) struct Moves<'a> {
     moves: &'a [Move],
     tool: Tool,
     wanted: Strategy,
+    terms: MoveTerms,
+    /// What moves, once the keys are counted.
+    load: Option<Load>,
     /// The atomic migration that is possible, or the reason why none is.
     atomic: Result<Atomic, String>,
     notes: Notes,
-    /// Whether a way is explored that is not taken in any case.
+    /// Whether the report is the answer of `slotproof plan`, and not only the permit for a move.
     compares: bool,
 }
 
@@ -50,12 +59,12 @@ impl<'a> Moves<'a> {
         survey: &mut Survey,
         moves: &'a [Move],
         tool: Tool,
-        wanted: Strategy,
+        terms: MoveTerms,
     ) -> io::Result<(Self, Facts)> {
         let (mut cluster, facts) = Cluster::read(survey)?;
         let mut notes = doubts::notes(&cluster, &facts);
         doubts::assume_silent_replicas_run(&mut cluster, &mut notes);
-        Ok((Self::new(survey, (cluster, notes), moves, tool, wanted)?, facts))
+        Ok((Self::new(survey, (cluster, notes), moves, tool, terms)?, facts))
     }
 
     /// Like [`Self::read`], for nodes that have been read.
@@ -64,8 +73,10 @@ impl<'a> Moves<'a> {
         (cluster, mut notes): (Cluster, Notes),
         moves: &'a [Move],
         tool: Tool,
-        wanted: Strategy,
+        terms: MoveTerms,
     ) -> io::Result<Self> {
+        let wanted = terms.strategy;
+        notes.exposure.narrow_to(moves.iter().flat_map(|it| [it.from, it.to]));
         let mut atomic = tool.atomic(&cluster, moves);
         // Other programs start a job without these checks, and may have another login.
         if atomic.is_ok() && tool == Tool::Slotproof && wanted != Strategy::KeyByKey && !survey.is_saved() {
@@ -74,12 +85,29 @@ impl<'a> Moves<'a> {
         if let (Err(why), Strategy::Atomic, [_, ..]) = (&atomic, wanted, moves) {
             return Err(io::Error::other(format!("these slots cannot move by atomic migration: {why}")));
         }
-        Ok(Self { entry: survey.entry.clone(), cluster, moves, tool, wanted, atomic, notes, compares: true })
+        Ok(Self {
+            entry: survey.entry.clone(),
+            cluster,
+            moves,
+            tool,
+            wanted,
+            terms,
+            load: None,
+            atomic,
+            notes,
+            compares: true,
+        })
     }
 
     /// Returns these moves for a plan that only has to permit them.
     pub(super) fn without_comparison(self) -> Self {
         Self { compares: false, ..self }
+    }
+
+    /// Returns the first part of an answer without a plan, unless nothing can be removed.
+    pub(super) fn removable(&self) -> Option<Vec<String>> {
+        let all = self.notes.exposure.removable(&self.entry, Faults::default());
+        (!all.is_empty()).then(|| removable_lines(&all, true))
     }
 
     fn is_guarded(&self) -> bool {
@@ -93,7 +121,9 @@ impl<'a> Moves<'a> {
     /// # Errors
     /// When a source does not answer.
     pub(super) fn without_plan(self, survey: &mut Survey) -> io::Result<Option<Atomic>> {
-        let Ok(atomic) = self.atomic else { return Ok(None) };
+        let (Ok(atomic), Strategy::Auto | Strategy::Atomic) = (self.atomic.clone(), self.wanted) else {
+            return Ok(None);
+        };
         if self.wanted == Strategy::Atomic {
             return Ok(Some(atomic));
         }
@@ -118,7 +148,29 @@ impl<'a> Moves<'a> {
             && (self.wanted == Strategy::Atomic
                 || self.wanted == Strategy::Auto && self.tool.usual_way().is_none());
         let effort = if only_hands_over { readiness::BRIEF } else { readiness::THOROUGH };
-        let (ready, checked) = readiness::of_moves(survey, self.moves, effort)?;
+        let (mut ready, checked) = readiness::of_moves(survey, self.moves, effort)?;
+        if self.terms.accept_evictions {
+            let evicting =
+                BTreeSet::from_iter(ready.reasons.iter().filter(|it| it.is_eviction()).map(|it| it.node));
+            ready.reasons.retain(|reason| !reason.is_eviction());
+            self.notes.evicts = !evicting.is_empty();
+            let warning =
+                |node| format!("{} can evict keys to make room, also moved ones", survey.called(node));
+            self.notes.warnings.extend(evicting.iter().map(warning));
+        }
+        self.load = Some(Load {
+            pairs: self.moves.chunk_by(|a, b| (a.from, a.to) == (b.from, b.to)).count(),
+            slots: self.moves.len(),
+            keys: checked.keys,
+            bytes: checked.bytes.unwrap_or(0),
+            round_trip: self
+                .moves
+                .first()
+                .and_then(|it| survey.peer(&it.from).ok())
+                .map(round_trip)
+                .unwrap_or_default(),
+            max_rate: self.terms.max_rate,
+        });
         let mut by_way = ByWay::default();
         if self.wanted != Strategy::Atomic {
             by_way.key_by_key = unforwarded::unrouted(survey, &self.cluster, self.moves)?;
@@ -158,10 +210,13 @@ impl<'a> Moves<'a> {
 
     /// Returns the report of the way that is taken, with its atomic migration.
     fn explore(&self, by_way: &ByWay, limits: &Limits) -> io::Result<(Report, Option<Atomic>)> {
-        let (mut report, atomic) = self.choose_way(by_way, limits)?;
-        // Reads come last, so that they take no time from the searches that permit a move.
+        let begun = Instant::now();
+        // Reads come last, and have only a small part of the time for certain.
+        let (mut report, atomic) =
+            self.choose_way(by_way, &Limits { time: limits.time / 20 * 19, ..*limits })?;
+        let time = limits.time.saturating_sub(begun.elapsed()).max(limits.time / 20);
         let way = Way { tool: self.tool, atomic, ..Way::default() };
-        let reads = slots::check_reads(&self.cluster, self.moves, &way, limits.time);
+        let reads = slots::check_reads(&self.cluster, self.moves, &way, time);
         report.reads = reads.map(|reads| reads.beside(report.answer.without_faults));
         Ok((report, atomic))
     }
@@ -174,48 +229,109 @@ impl<'a> Moves<'a> {
         let obstacles =
             self.notes.obstacles.iter().chain(by_way.key_by_key.obstacles.iter().filter(|_| needs_migrate));
         preflight::refuse(&obstacles.cloned().collect::<Vec<_>>())?;
+        // The way, why it is the only one, and whether that is what an operator expects.
         let only = match (&self.atomic, asked, by_way.key_by_key.obstacles.first()) {
-            (Err(why), ..) => Some((None, why.clone())),
+            (Err(why), ..) => Some((None, why.clone(), asked.is_some())),
             (Ok(_), Some(way), _) => Some((
                 atomic.filter(|_| way == Strategy::Atomic),
                 "the options allow only this method".into(),
+                true,
             )),
             (Ok(Atomic::HandOver), None, _) if fixed.is_none() => Some((
                 atomic,
                 "these nodes use the hand-over. To plan a move key by key, add --migration key-by-key".into(),
+                true,
             )),
-            (Ok(_), None, Some(why)) => {
-                Some((atomic, format!("key by key it would be refused, because {why}")))
+            (Ok(_), None, Some(why)) if !needs_migrate => {
+                Some((atomic, format!("key by key it would be refused, because {why}"), false))
             }
-            (Ok(_), None, None) if self.is_guarded() && !self.compares => {
-                Some((None, "the guarded move is the default on these servers".into()))
-            }
-            (Ok(_), None, None) => None,
+            _ => None,
         };
-        if let Some((atomic, reason)) = only {
+        if let Some((atomic, reason, is_plain)) = only {
             let report = self.one_way(atomic, by_way, limits)?;
             let ways = vec![report.outcome(strategy(atomic))];
-            return Ok((self.with_comparison(report, atomic, (Safer::NotCompared, reason), ways), atomic));
+            let mut report = self.with_comparison(report, atomic, (Safer::NotCompared, reason), ways);
+            report.migration.iter_mut().for_each(|it| it.is_plain = is_plain);
+            return Ok((report, atomic));
         }
-        let fixed = fixed.or(self.is_guarded().then_some(Strategy::KeyByKey));
+        if let Some(way) = fixed.or(self.is_guarded().then_some(Strategy::KeyByKey)) {
+            return self.usual_way(way, by_way, limits);
+        }
         // An operator that accepts a crash still gets the way in which it costs less.
-        let crashes = limits.faults.crashes.max(u8::from(fixed.is_none() && !self.compares));
+        let crashes = limits.faults.crashes.max(u8::from(!self.compares));
         let limits = &Limits { faults: Faults { crashes, ..limits.faults }, ..*limits };
-        // The way that a program takes in any case comes first, and gets most of the time.
-        let (first, second) = if fixed == Some(Strategy::KeyByKey) { (None, atomic) } else { (atomic, None) };
-        let (begun, share) =
-            (Instant::now(), if fixed.is_some() { limits.time / 4 * 3 } else { limits.time / 2 });
-        let one = self.one_way(first, by_way, &Limits { time: share, ..*limits })?;
+        let begun = Instant::now();
+        let by_job = self.one_way(atomic, by_way, &Limits { time: limits.time / 2, ..*limits })?;
         let time = limits.time.saturating_sub(begun.elapsed());
-        let other = self.one_way(second, by_way, &Limits { time, ..*limits })?;
-        let (by_job, by_keys) = if first.is_some() { (one, other) } else { (other, one) };
+        let by_keys = self.one_way(None, by_way, &Limits { time, ..*limits })?;
         let ways = [by_job.outcome(Strategy::Atomic), by_keys.outcome(Strategy::KeyByKey)];
         let (safer, reason, better) = compare(&ways[0], &ways[1]);
-        let (report, atomic) = match fixed.unwrap_or(better) {
-            Strategy::Atomic => (by_job, atomic),
-            _ => (by_keys, None),
-        };
+        let (report, atomic) = if better == Strategy::Atomic { (by_job, atomic) } else { (by_keys, None) };
         Ok((self.with_comparison(report, atomic, (safer, reason), ways.into()), atomic))
+    }
+
+    /// Explores the way that the program takes in any case. The other one gets only what is known without a search.
+    fn usual_way(
+        &self,
+        way: Strategy,
+        by_way: &ByWay,
+        limits: &Limits,
+    ) -> io::Result<(Report, Option<Atomic>)> {
+        let (atomic, other, of_other) = match way {
+            Strategy::Atomic => (self.atomic.as_ref().ok().copied(), Strategy::KeyByKey, &by_way.key_by_key),
+            _ => (None, Strategy::Atomic, &by_way.atomic),
+        };
+        let report = self.one_way(atomic, by_way, limits)?;
+        let answer = Answer::new(&self.cluster, &self.entry, limits, self.tool, Vec::new());
+        let known = Notes { losses: of_other.losses.clone(), ..Notes::default() };
+        let mut unexplored = Outcome {
+            complete: false,
+            evidence: Evidence::None,
+            ..Report::new(answer, known).outcome(other)
+        };
+        let hint = format!("--migration {other} plans it");
+        unexplored.not_tried = vec![format!("each world of this method: {hint}")];
+        if unexplored.safe {
+            unexplored.verdict = format!("UNKNOWN: this method was not explored. {hint}.");
+        }
+        let is_known_worse = unexplored.without_faults > report.answer.without_faults;
+        let mut ways = [unexplored, report.outcome(way)];
+        ways.sort_by_key(|it| it.way != Strategy::Atomic);
+        let (safer, reason) = match compare(&ways[0], &ways[1]) {
+            (safer, reason, _) if is_known_worse => (safer, reason),
+            _ => (Safer::NotCompared, hint),
+        };
+        let mut report = self.with_comparison(report, atomic, (safer, reason), ways.into());
+        if let Some(comparison) = &mut report.migration {
+            comparison.is_plain = !is_known_worse;
+            let has_choice =
+                atomic.is_none() && of_other.losses.iter().map(Tried::harm).all(|it| it < Harm::Unreachable);
+            comparison.atomic_advice = has_choice.then(|| self.atomic_advice());
+        }
+        Ok((report, atomic))
+    }
+
+    fn atomic_advice(&self) -> String {
+        let time = self
+            .estimate(self.atomic.as_ref().ok().copied())
+            .map(|it| format!(" takes about {}, and", it.time()));
+        format!(
+            "If they do not retry, or time matters most, prefer --migration atomic. It{} can lose keys in a crash at its \
+             end (slotproof explain H02 H03)",
+            time.unwrap_or_default()
+        )
+    }
+
+    fn estimate(&self, atomic: Option<Atomic>) -> Option<Estimate> {
+        let followed = BTreeSet::from_iter(self.cluster.nodes.iter().filter_map(|n| n.master));
+        let has_replicas =
+            self.moves.iter().any(|it| followed.contains(&it.from) || followed.contains(&it.to));
+        Some(self.load?.estimate(match atomic {
+            Some(_) => Costs::ATOMIC,
+            None if self.tool != Tool::Slotproof => Costs::OF_CLI,
+            None if has_replicas && self.is_guarded() => Costs::WITH_JOURNAL,
+            None => Costs::IN_GROUPS,
+        }))
     }
 
     fn one_way(&self, atomic: Option<Atomic>, by_way: &ByWay, limits: &Limits) -> io::Result<Report> {
@@ -225,6 +341,8 @@ impl<'a> Moves<'a> {
         let mut pairs = slots::pairs(self.moves);
         let change = pairs.iter().map(|pair| pair.sentence(&self.cluster)).collect();
         pairs.retain(|pair| atomic.is_none() || !handover::is_between(&self.cluster, [pair.from, pair.to]));
+        let masters = pairs.iter().flat_map(|pair| [pair.from, pair.to]).collect();
+        notes.losses.extend(notes.exposure.losses_of_move(&masters, limits.faults));
         let mut report = if pairs.is_empty() && notes.theorem.is_some() {
             let not_tried = limits.faults.beyond_theorem();
             Report::new(Answer::new(&self.cluster, &self.entry, limits, self.tool, not_tried), notes)
@@ -245,7 +363,14 @@ impl<'a> Moves<'a> {
         ways: Vec<Outcome>,
     ) -> Report {
         let planned = strategy(atomic);
+        report.estimate = self.estimate(atomic);
+        // What a crash can do to a guarded move is the least on these servers, and a cluster without
+        // replicas risks more. A refusal would only teach operators to accept every risk.
+        report.needs_accept_crashes &= atomic.is_some() || !self.is_guarded();
         report.migration = Some(Comparison {
+            clients_notice: clients_notice(atomic),
+            atomic_advice: None,
+            is_plain: false,
             planned,
             protocol: atomic.map(Atomic::name),
             safer,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::restarts::WeakFiles;
+use super::exposure::Exposure;
 use super::server::RulesUsed;
 use super::theorem::Theorem;
 use super::tried::Tried;
@@ -24,7 +24,9 @@ pub(super) struct Notes {
     pub(super) conditions: Vec<String>,
     /// Whether a replica may replace a master of a hand-over, which loses the writes that it lacks.
     pub(super) may_fail_over: bool,
-    pub(super) weak_files: WeakFiles,
+    /// Whether the operator has accepted that a target evicts keys, and one will.
+    pub(super) evicts: bool,
+    pub(super) exposure: Exposure,
     pub(super) rules: BTreeSet<RulesUsed>,
     pub(super) theorem: Option<Theorem>,
 }
@@ -42,7 +44,8 @@ impl Notes {
             not_tried: [self.not_tried, way.not_tried].concat(),
             conditions: [self.conditions, way.conditions].concat(),
             may_fail_over: self.may_fail_over || way.may_fail_over,
-            weak_files: self.weak_files,
+            evicts: self.evicts || way.evicts,
+            exposure: self.exposure,
             rules: &self.rules | &way.rules,
             theorem: way.theorem.or(self.theorem),
         }

@@ -3,6 +3,7 @@
 use slotproof_model::recipe::Atomic;
 
 use super::cluster::Cluster;
+use super::exposure::{HARDEN, HARDENED_NODE};
 use super::faults::Faults;
 use super::strategy::Tool;
 use super::trial::Trial;
@@ -21,6 +22,8 @@ pub(super) struct Way {
     pub(super) agreed: bool,
     /// The rules for all nodes. `None` leaves each node its own rules.
     pub(super) rules: Option<&'static str>,
+    /// The command with which an operator takes this way, if it removes a risk without adding another.
+    pub(super) command: Option<String>,
 }
 
 /// One part of a change, for which worlds are explored.
@@ -46,7 +49,11 @@ pub(super) trait Part {
 /// Proposes the hardened rules, if all nodes are Slotproof nodes and some have other rules.
 pub(super) fn hardened(snapshot: &Cluster, way: &Way) -> Option<(String, Way)> {
     let own = snapshot.nodes.iter().all(|n| n.server.is_slotproof());
-    let text = "Start the nodes with cluster-rules hardened, one after the other";
     let some = snapshot.nodes.iter().any(|n| n.server.can_be_hardened());
-    (own && some).then(|| (text.to_string(), Way { rules: Some("hardened"), ..way.clone() }))
+    (own && some).then(|| {
+        (
+            HARDEN.to_string(),
+            Way { rules: Some("hardened"), command: Some(HARDENED_NODE.into()), ..way.clone() },
+        )
+    })
 }

@@ -23,6 +23,9 @@ pub(super) fn find(
     way: &Way,
 ) -> io::Result<Option<(Remedy, Tried)>> {
     for (text, other) in part.other_ways(snapshot, way) {
+        if laboratory.left().is_zero() {
+            break;
+        }
         let trials = part.trials(snapshot, faults, &other);
         let Some(trial) = trials.get(number) else { continue };
         let tried = laboratory.one(trial, laboratory.left() / 2)?;
@@ -31,7 +34,8 @@ pub(super) fn find(
                 true => format!("{fault}, if that master can be started again after all"),
                 false => fault.to_string(),
             };
-            return Ok(Some((Remedy { text, against: vec![against], states: tried.states }, tried)));
+            let remedy = Remedy { text, against: vec![against], states: tried.states };
+            return Ok(Some((remedy, Tried { cure: other.command, ..tried })));
         }
     }
     Ok(None)

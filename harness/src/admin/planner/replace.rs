@@ -45,6 +45,7 @@ pub(super) fn plan(replacement: &mut Replacement, limits: &Limits) -> io::Result
     if replacement.needs_failover() {
         parts.push(Box::new(Later { part: Successor::agreed(new, old), before: before.clone() }));
         before.push(Made::Promoted { new, old });
+        notes.losses.extend(notes.exposure.loss_of_promotion(old, new, limits.faults));
     }
     if parts.len() + usize::from(stage != Stage::Remove) > 1 {
         notes.not_tried.push("a step of the replacement after a fault in an earlier step".into());

@@ -7,9 +7,11 @@ use serde::Serialize;
 
 use super::Answer;
 use super::comparison::{Comparison, Loss, Outcome};
+use super::estimate::Estimate;
 use super::evidence::{Conditions, Evidence, Totals};
 use super::notes::Notes;
 use super::reads::Reads;
+use super::risks::Risks;
 use super::server::RulesUsed;
 use super::strategy::Strategy;
 use super::theorem::Theorem;
@@ -28,6 +30,14 @@ pub struct Report {
     pub verdict: String,
     /// Each harm that the change can do, the worst first.
     pub harms: Vec<Harm>,
+    /// The risks, by what an operator can do about them.
+    pub risks: Risks,
+    /// Whether `slotproof cluster` asks before it moves these slots or replaces this node, because of
+    /// what a crash can do. With `--yes` it then needs `--accept-crashes`.
+    pub needs_accept_crashes: bool,
+    /// The size and the time of the change. `None` if no slots move, and for saved views.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub estimate: Option<Estimate>,
     /// The rules that the worlds have used for each server.
     pub rules: Vec<RulesUsed>,
     /// Dangers that do not stop the change, and assumptions that stand in for missing answers.
@@ -67,12 +77,14 @@ impl Report {
                 .not_tried
                 .push("the differences between a server and the rules that stand in for it".into());
         }
-        notes.warnings.extend(answer.file_warnings(&notes));
+        notes.warnings.extend(notes.exposure.warnings(answer.faults));
         let (verdict, worlds) = (answer.headline(&notes), Totals::of(&answer.searches()));
         let evidence = match &notes.theorem {
             Some(theorem) if !theorem.applies => Evidence::None,
             _ if answer.trials.iter().any(Tried::shows_nothing) => Evidence::None,
-            _ if worlds.cut_off > 0 => Evidence::CutOff,
+            _ if worlds.cut_off > 0 || answer.trials.iter().any(|it| it.stopped_by.is_some()) => {
+                Evidence::CutOff
+            }
             _ if answer.only_sampled() > 0 => Evidence::Sampled,
             Some(_) if !answer.has_worlds() => Evidence::Proved,
             _ => Evidence::Explored,
@@ -84,6 +96,10 @@ impl Report {
             theorem: notes.theorem,
             verdict,
             harms: answer.harms(),
+            risks: Risks::of(&answer, &notes.exposure),
+            needs_accept_crashes: answer.worst_of_search() >= Harm::Unreachable
+                || answer.trials.iter().any(|it| !it.complete),
+            estimate: None,
             answer,
             rules: notes.rules.into_iter().collect(),
             warnings: notes.warnings,
@@ -124,6 +140,7 @@ impl Report {
             worlds: self.worlds,
             without_faults: answer.without_faults,
             with_faults: answer.with_faults,
+            of_search: answer.worst_of_search(),
             losses,
             not_tried: answer.not_tried.clone(),
         }
@@ -132,11 +149,7 @@ impl Report {
     /// Returns the lines that explain a condition of the verdict. They stand directly below it.
     pub(super) fn limits_of_verdict(&self) -> impl Iterator<Item = String> {
         let unchecked = self.unchecked.iter().map(|text| format!("[WARNING] It is not known {text}."));
-        self.answer
-            .restart_warning()
-            .into_iter()
-            .chain(SavedViews::caveat(&self.cannot_tell))
-            .chain(unchecked)
+        SavedViews::caveat(&self.cannot_tell).into_iter().chain(unchecked)
     }
 
     /// Returns what `slotproof cluster` prints before the verdict.
@@ -151,7 +164,15 @@ impl Report {
         let warnings = self.warnings.iter().map(|text| format!("[WARNING] {text}."));
         let theorem = self.theorem.iter().flat_map(Theorem::lines);
         let reads = self.reads.iter().flat_map(Reads::lines);
-        self.limits_of_verdict().chain(reads).chain(rules).chain(theorem).chain(warnings).collect()
+        let risks =
+            self.risks.lines(&self.answer, false).into_iter().chain(self.estimate.map(|it| it.to_string()));
+        self.limits_of_verdict()
+            .chain(risks)
+            .chain(reads)
+            .chain(rules)
+            .chain(theorem)
+            .chain(warnings)
+            .collect()
     }
 
     /// Returns the report without the steps of its counterexamples and the sizes of its worlds.

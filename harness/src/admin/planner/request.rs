@@ -1,9 +1,10 @@
 //! What a plan is asked: the change, and the limits of its search.
 
+use std::num::NonZeroU32;
 use std::time::Duration;
 
 use super::faults::Faults;
-use super::strategy::By;
+use super::strategy::{By, Strategy};
 use crate::admin::manager::{self, Add, Rebalance, Reshard};
 
 /// A change that is planned.
@@ -30,4 +31,22 @@ pub struct Limits {
     pub by: By,
     /// The time limit for all searches together.
     pub time: Duration,
+}
+
+/// The terms on which slots move. Begin with the default or with a [`Strategy`], and set fields.
+#[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
+pub struct MoveTerms {
+    /// The way in which they move.
+    pub strategy: Strategy,
+    /// The greatest number of keys that move in a second.
+    pub max_rate: Option<NonZeroU32>,
+    /// Whether a target may evict keys to make room.
+    pub accept_evictions: bool,
+}
+
+impl From<Strategy> for MoveTerms {
+    fn from(strategy: Strategy) -> Self {
+        Self { strategy, ..Self::default() }
+    }
 }

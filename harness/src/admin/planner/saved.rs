@@ -4,9 +4,10 @@
 use std::io;
 
 use super::cluster::Cluster;
+use super::exposure::Exposure;
 use super::notes::Notes;
 use super::server::Server;
-use super::snapshot::Snapshot;
+use super::snapshot::{Facts, Snapshot};
 use crate::admin::manager::{SavedViews, Survey};
 
 /// A cluster that is known only from saved views.
@@ -24,6 +25,11 @@ pub struct SavedCluster {
 impl SavedCluster {
     /// Returns what a live cluster would be asked for.
     pub(super) fn read(&self) -> io::Result<(Survey, Cluster, Notes)> {
+        if self.views.views().is_empty() {
+            return Err(io::Error::other(
+                "a plan needs CLUSTER NODES or nodes.conf: --cluster check shows no epochs",
+            ));
+        }
         let survey = self.views.survey(self.entry.as_deref())?;
         let server = self.server.clone().unwrap_or_else(|| Server::new(|_| None, None));
         let snapshot = Snapshot::saved(&survey, &self.views, &server);
@@ -33,7 +39,8 @@ impl SavedCluster {
             None => "settings, and the server: name it, as in --server valkey-9.1.0".into(),
         });
         let not_tried = vec!["nodes that differ from each other in their programs or settings".into()];
-        let notes = Notes { cannot_tell, not_tried, ..Notes::default() };
-        Ok((survey, Cluster { snapshot, ..Cluster::default() }, notes))
+        let cluster = Cluster { snapshot, ..Cluster::default() };
+        let exposure = Exposure::of(&cluster, &Facts::default());
+        Ok((survey, cluster, Notes { cannot_tell, not_tried, exposure, ..Notes::default() }))
     }
 }

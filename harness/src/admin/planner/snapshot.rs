@@ -197,6 +197,9 @@ impl Snapshot {
 
     /// Adds the nodes that do not answer to those that do.
     fn with_absent(mut nodes: Vec<Node>, survey: &Survey) -> Self {
+        if survey.absent.is_empty() {
+            return Self { nodes };
+        }
         let views: Vec<BTreeMap<NodeId, &Seen>> =
             nodes.iter().map(|by| by.view.iter().map(|seen| (seen.id, seen)).collect()).collect();
         let described = |id: &NodeId| {

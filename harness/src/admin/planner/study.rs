@@ -38,6 +38,8 @@ struct Study<'a> {
     laboratory: Laboratory,
     answer: Answer,
     rules: BTreeSet<RulesUsed>,
+    /// The number of parts for which no time was left.
+    left_out: usize,
 }
 
 /// Explores the worlds of all parts. Where something is lost, explores other ways too.
@@ -68,6 +70,7 @@ pub(super) fn answer(
         answer: Answer::new(snapshot, entry, limits, way.tool, limits.faults.not_tried()),
         way,
         rules: BTreeSet::new(),
+        left_out: 0,
     };
     // The replicas in the worlds of an atomic migration read an ordered stream.
     study.answer.not_tried.retain(|event| study.way.atomic.is_none() || event != REPLICATION_STREAM);
@@ -76,6 +79,7 @@ pub(super) fn answer(
         study.explore(group)?;
     }
     notes.rules.extend(study.rules);
+    notes.losses.extend((study.left_out > 0).then(|| Tried::left_out(study.left_out)));
     Ok(Report::new(study.answer, notes))
 }
 
@@ -89,6 +93,11 @@ impl Study<'_> {
             all.flat_map(|it| self.parts.iter().enumerate().map(move |part| (it, part)))
         {
             self.answer.change.extend((lineup == 0).then(|| part.sentence(cluster)));
+            // A large cluster has thousands of parts, and the worlds that exist should be searched too.
+            if position > 0 && self.laboratory.left() <= self.limits.time / 4 {
+                self.left_out += 1;
+                continue;
+            }
             self.answer.add_not_tried(part.delays_left_out(cluster, &self.way));
             if self.limits.faults.crashes > 0 {
                 self.answer.add_not_tried(part.left_out(cluster, self.limits.faults.crashes, &self.way));
@@ -149,6 +158,7 @@ impl Study<'_> {
             )?;
             if let Some((remedy, search)) = found {
                 (tried.remedy, tried.remedy_evidence) = (Some(self.answer.avoid(remedy)), search.evidence);
+                tried.cure = search.cure;
             }
         }
         self.answer.trials.push(tried);

@@ -546,7 +546,7 @@ fn a_remedy_that_was_sampled_is_not_called_explored() {
         worlds
     });
     says(&report, &["\nNOT SAFE", "- Start the nodes with cluster-rules hardened", " states, sampled).\n"]);
-    assert!(report.briefly().contains("one after the other (sampled)."), "{}", report.briefly());
+    assert!(report.briefly().contains("one after the other (sampled):"), "{}", report.briefly());
 }
 
 /// S16 says that the effects of a step do not fit its state. No other result of such a world counts.

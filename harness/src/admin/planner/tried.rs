@@ -16,6 +16,9 @@ use crate::report::check::property_in_words;
 
 /// The reason for a search that shows nothing about the change.
 pub(super) const NEVER_MADE: &str = "the slot has moved in no run";
+/// The reason for a part of a change that has no world.
+pub(super) const NOT_BUILT: &str =
+    "the time was over before the worlds of all parts of the change were searched";
 
 /// The harm that the violation of each property means to clients.
 const HARMS: [(&str, Harm); 11] = [
@@ -58,6 +61,17 @@ impl Harm {
             Self::KeyReturns => "a key can come back that a client has deleted",
             Self::Unreachable => "clients do not find keys until the cluster is repaired",
             Self::KeyLost => "a key is lost that a client has written",
+        }
+    }
+
+    /// Names it in a few words.
+    pub(super) fn noun(self) -> &'static str {
+        match self {
+            Self::None => "no loss",
+            Self::Untidy => "leftovers that clients do not notice",
+            Self::KeyReturns => "deleted keys that come back",
+            Self::Unreachable => "unreachable keys",
+            Self::KeyLost => "lost keys",
         }
     }
 }
@@ -133,6 +147,12 @@ pub struct Tried {
     /// What the search of this world shows with that way.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub remedy_evidence: Option<Evidence>,
+    /// The command that applies that way, if it removes the risk.
+    #[serde(skip)]
+    pub(super) cure: Option<String>,
+    /// Whether the harm follows from the files or the replicas of the cluster, and no search has found it.
+    #[serde(skip)]
+    pub(super) is_of_setup: bool,
     #[serde(skip)]
     pub(super) stopped_by: Option<Limit>,
     /// The number of steps up to which all runs were explored.
@@ -245,6 +265,8 @@ impl Tried {
             untried: found.untried.iter().map(told).collect(),
             remedy: None,
             remedy_evidence: None,
+            cure: None,
+            is_of_setup: false,
             stopped_by: run.stopped_by,
             depth: run.checked.complete_steps(),
             bounds,
@@ -292,6 +314,8 @@ impl Tried {
             untried: Vec::new(),
             remedy: None,
             remedy_evidence: None,
+            cure: None,
+            is_of_setup: false,
             stopped_by: None,
             depth: 0,
             bounds: Vec::new(),
@@ -300,6 +324,17 @@ impl Tried {
             scenario: String::new(),
             variants: Vec::new(),
             world: None,
+        }
+    }
+
+    /// Returns the result of this number of parts of a change for which no time was left.
+    pub(super) fn left_out(count: usize) -> Self {
+        Self {
+            complete: false,
+            bounds: vec![NOT_BUILT.into()],
+            stopped_by: Some(Limit::Time),
+            untried: vec![format!("{count} further parts of the change")],
+            ..Self::without_world(String::new())
         }
     }
 

@@ -79,11 +79,38 @@ pub(super) fn check(
         }
     }
     if atomic == Atomic::Valkey {
+        notes.losses.extend(wrong_database(survey, moves)?);
         notes
             .not_tried
             .push("clients that use another database than 0, whose writes a job can misplace".into());
     }
     Ok(notes)
+}
+
+/// Returns the loss of a job of Valkey, if one of its masters has keys in several databases.
+fn wrong_database(survey: &mut Survey, moves: &[Move]) -> io::Result<Option<Tried>> {
+    for master in BTreeSet::from_iter(moves.iter().flat_map(|it| [it.from, it.to])) {
+        let Some(database) = survey.peer(&master)?.further_database()? else { continue };
+        let finding = Finding {
+            harm: Harm::KeyLost,
+            property: "S6".into(),
+            complaint: format!(
+                "{} has keys in database {database}, and docs/findings/wrong-database repeats the loss on a real server",
+                survey.called(&master)
+            ),
+            steps: vec![
+                "the job selects one database".into(),
+                "a write to another one is executed there".into(),
+            ],
+        };
+        let fault = "clients write to several databases while the job runs".into();
+        return Ok(Some(Tried {
+            findings: vec![finding],
+            round: Round::Delays,
+            ..Tried::without_world(fault)
+        }));
+    }
+    Ok(None)
 }
 
 /// Returns the loss of a move key by key whose source runs Valkey, and has executed MSETEX. Valkey does not

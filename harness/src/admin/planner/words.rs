@@ -92,6 +92,22 @@ pub(super) fn several<'a>(mut nodes: impl Iterator<Item = &'a Node>) -> Option<S
     })
 }
 
+/// Keeps the first of all texts that differ only in the addresses of nodes, and counts the others.
+pub(super) fn folded(texts: impl IntoIterator<Item = String>) -> Vec<String> {
+    let is_address =
+        |word: &str| word.split(':').skip(1).any(|it| it.starts_with(|c: char| c.is_ascii_digit()));
+    let mut kinds: Vec<(String, String, usize)> = Vec::new();
+    for text in texts {
+        let shape = String::from_iter(text.split(' ').filter(|word| !is_address(word)));
+        match kinds.iter_mut().find(|kind| kind.0 == shape) {
+            Some((.., others)) => *others += 1,
+            None => kinds.push((shape, text, 0)),
+        }
+    }
+    let line = |(_, text, others)| if others == 0 { text } else { format!("{text} ({others} more like it)") };
+    kinds.into_iter().map(line).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

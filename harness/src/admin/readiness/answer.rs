@@ -42,6 +42,8 @@ pub(crate) enum Lack {
     /// INFO lacks fields that the checks read.
     Fields,
     Room,
+    /// A node has no room, and would evict keys to make some.
+    Eviction,
     /// The keys of a job can take more memory at its target than at its source.
     Growth,
     Users,
@@ -98,6 +100,11 @@ impl Reason {
 
     pub(crate) fn lacks_answer(&self) -> bool {
         matches!(self.weight, Weight::Unknown | Weight::Assumed)
+    }
+
+    /// Whether it no longer counts if the operator accepts that targets evict keys.
+    pub(crate) fn is_eviction(&self) -> bool {
+        matches!(self.lack, Lack::Eviction | Lack::Growth)
     }
 
     /// Whether it is an obstacle that can end without an operator, so that a change waits for that.

@@ -9,6 +9,7 @@ use super::answer::Readiness;
 use super::keys::Keys;
 use super::nodes::{Node, Nodes};
 use crate::admin::manager::Survey;
+pub(crate) use crate::admin::manager::bytes;
 
 /// A check that is being made.
 pub(super) struct Check<'a> {
@@ -42,14 +43,6 @@ impl<'a> Check<'a> {
             lag_deadline: None,
             versions: BTreeMap::new(),
         }
-    }
-}
-
-/// Returns a number of bytes for people.
-pub(crate) fn bytes(n: u64) -> String {
-    match n {
-        0..1_000_000 => format!("{} kB", n.div_ceil(1000)),
-        _ => format!("{}.{} MB", n / 1_000_000, n / 100_000 % 10),
     }
 }
 

@@ -74,12 +74,34 @@ impl Keys {
         slots: &[u16],
         budget: &mut Budget,
     ) -> io::Result<Self> {
-        let counts: Vec<(u16, usize)> = source.keys_in_slots(slots)?.into_iter().collect();
+        let (mut keys, databases) = (Self { stride: 1, ..Self::default() }, source.databases()?);
+        let share = budget.keys / budget.transfers.max(1) / databases.len();
+        for database in databases {
+            // The checks that use the samples look for them in database 0.
+            let samples = (database > 0).then(|| keys.samples.clone());
+            let limits = (share, budget.until);
+            source.in_database(database, |source| keys.add_database(source, is_slotproof, slots, limits))?;
+            keys.samples = samples.unwrap_or(keys.samples);
+        }
+        keys.keep_largest();
+        budget.keys = budget.keys.saturating_sub(keys.listed);
+        budget.transfers = budget.transfers.saturating_sub(1);
+        Ok(keys)
+    }
+
+    /// Adds the keys of the selected database. It measures about `most` of them, until a moment.
+    fn add_database(
+        &mut self,
+        source: &mut Peer,
+        is_slotproof: bool,
+        slots: &[u16],
+        (most, until): (usize, Instant),
+    ) -> io::Result<()> {
+        let counts: Vec<(u16, usize)> = source.keys_in_database(slots)?.into_iter().collect();
         let count = counts.iter().map(|(_, n)| *n).fold(0, usize::saturating_add);
-        let mut keys = Self { count, stride: 1, ..Self::default() };
-        let most = share(counts.iter().map(|(_, n)| *n).collect(), budget.keys / budget.transfers.max(1));
+        let (most, before) = (share(counts.iter().map(|(_, n)| *n).collect(), most), self.listed);
         let mut rest = &counts[..];
-        while !rest.is_empty() && (keys.listed == 0 || Instant::now() < budget.until) {
+        while !rest.is_empty() && (self.listed == before || Instant::now() < until) {
             let mut sum = 0;
             let fit = rest.iter().take(SLOTS_AT_ONCE).take_while(|(_, n)| {
                 sum += most.min(*n);
@@ -90,18 +112,14 @@ impl Keys {
             let names: Vec<Vec<u8>> = source.list_keys(&slots, most)?.into_iter().flatten().collect();
             let sizes =
                 if is_slotproof { source.sizes_by_length(&names)? } else { source.sizes_by_usage(&names)? };
-            names.into_iter().zip(sizes).for_each(|(name, size)| keys.add(name, size));
+            names.into_iter().zip(sizes).for_each(|(name, size)| self.add(name, size));
             rest = later;
         }
-        if rest.is_empty() && counts.iter().all(|(_, n)| *n <= most) {
-            // Clients may have written or deleted keys since they were counted.
-            keys.count = keys.listed;
-        }
-        keys.count = keys.count.max(keys.listed);
-        keys.keep_largest();
-        budget.keys = budget.keys.saturating_sub(keys.listed);
-        budget.transfers = budget.transfers.saturating_sub(1);
-        Ok(keys)
+        // Clients may have written or deleted keys since they were counted.
+        let is_whole = rest.is_empty() && counts.iter().all(|(_, n)| *n <= most);
+        let listed = self.listed - before;
+        self.count = self.count.saturating_add(if is_whole { listed } else { count.max(listed) });
+        Ok(())
     }
 
     fn add(&mut self, name: Vec<u8>, size: Size) {

@@ -73,8 +73,9 @@ pub(crate) fn of_moves(
         check.answer.leave_out(&format!("the size of {} of the {all} keys that move", all - listed));
     }
     check.answer.leave_out("keys that clients write after this plan");
+    let bytes = transfers.iter().try_fold(0u64, |sum, it| Some(sum.saturating_add(it.keys.bytes()?)));
     let large_keys = transfers.into_iter().flat_map(|it| it.keys.large).map(|(_, key)| key).collect();
-    Ok((check.answer, Checked { targets_were_empty: true, large_keys }))
+    Ok((check.answer, Checked { targets_were_empty: true, large_keys, keys: all, bytes }))
 }
 
 /// Checks a source and a target directly before slots move. `slots` are all that are left for this pair, and

@@ -97,17 +97,23 @@ impl Check<'_> {
         } else {
             ("the memory of its machine", "run out of memory".to_string(), "Add memory there")
         };
+        let lack = if node.reading.evicts() == Some(true) { Lack::Eviction } else { Lack::Room };
+        let accept = if lack == Lack::Eviction && self.owner_stays {
+            "accept that with --accept-evictions, "
+        } else {
+            ""
+        };
         if needed == 0 && used > limit {
             let (used, limit) = (bytes(used), bytes(limit));
             let text = format!("{name} uses {used} of {limit} ({what}). It would {effect}. {advice}");
-            self.answer.refuse(Lack::Room, node.id, text);
+            self.answer.refuse(lack, node.id, text);
         } else if used.saturating_add(needed) > limit {
             let (amount, verb, measure) = match is_measured {
                 true => ("about", "would", ""),
                 false => ("up to", "could", "allow MEMORY USAGE at the sources, "),
             };
-            self.answer.refuse(Lack::Room, node.id, format!(
-                "the keys need {amount} {}, and {name} has {} free of {} ({what}). It {verb} {effect}. {advice}, {measure}or \
+            self.answer.refuse(lack, node.id, format!(
+                "the keys need {amount} {}, and {name} has {} free of {} ({what}). It {verb} {effect}. {advice}, {accept}{measure}or \
                  move fewer slots",
                 bytes(needed),
                 bytes(limit.saturating_sub(used)),
@@ -191,6 +197,9 @@ struct Level {
     used: u64,
     /// What it will use when all keys have arrived, or 0 before an estimate.
     expected: u64,
+    /// The most that it has grown by one batch.
+    growth: u64,
+    evicts: bool,
 }
 
 impl Filling {
@@ -202,12 +211,27 @@ impl Filling {
         let mut filling = Self { rest: Some((pair, slots.to_vec())), ..Self::default() };
         for (node, reading) in nodes {
             let Some(Memory { used, has_maxmemory: true, .. }) = reading.memory() else { continue };
-            filling.levels.push(Level { node, used, expected: 0 });
+            filling.levels.push(Level {
+                node,
+                used,
+                expected: 0,
+                growth: 0,
+                evicts: reading.evicts() == Some(true),
+            });
             if node == pair[1] {
                 filling.evicted = reading.evicted_keys().map(|keys| (node, keys));
             }
         }
         filling
+    }
+
+    /// Stops following the nodes that evict keys when they are full.
+    pub(crate) fn allow_evictions(&mut self) {
+        let target = self.evicted.map(|(node, _)| node);
+        if self.levels.iter().any(|level| level.evicts && Some(level.node) == target) {
+            self.evicted = None;
+        }
+        self.levels.retain(|level| !level.evicts);
     }
 
     /// Follows only the target of a move that a repair finishes.
@@ -238,8 +262,10 @@ impl Filling {
             // The eviction of a large value leaves the node far below its limit.
             let has_evicted = self.evicted.is_some_and(|(node, keys)| node == level.node && now.evicted_keys() > Some(keys));
             let growth = used.saturating_sub(std::mem::replace(&mut level.used, used));
+            // The last batch of a slot can be much smaller than the next one.
+            level.growth = level.growth.max(growth);
             // The next batch can have twice as many keys. A node that evicts stays just below its limit.
-            let next = growth.min(MAX_BATCH).saturating_mul(3).max(limit / 100);
+            let next = level.growth.min(MAX_BATCH).saturating_mul(3).max(limit / 100);
             if has_evicted || used.saturating_add(next) > limit && self.rest_fits(survey, level, limit) != Some(true) {
                 let (name, used, limit) = (survey.called(&level.node), bytes(used), bytes(limit));
                 let evicted = if has_evicted { ", has evicted keys" } else { "" };

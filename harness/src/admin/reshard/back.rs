@@ -52,7 +52,22 @@ impl Operator {
         })
     }
 
+    /// Sends one MIGRATE, in the first database that has keys of the slot.
     fn trial(&mut self, it: &Move) -> io::Result<Trial> {
+        let mut trial = Trial::Moved(0);
+        let ended = self.in_each_database(it, |operator| {
+            trial = operator.trial_in_database(it)?;
+            Ok(if matches!(trial, Trial::Moved(0)) {
+                ControlFlow::Continue(())
+            } else {
+                ControlFlow::Break(())
+            })
+        });
+        self.forget_ahead();
+        ended.map(|_| trial)
+    }
+
+    fn trial_in_database(&mut self, it: &Move) -> io::Result<Trial> {
         // A restart must not pass for an obstacle, after which the keys would move in another way.
         self.refuse_restarted(&[it.from, it.to])?;
         let batch = self.batch();
@@ -93,7 +108,9 @@ impl Operator {
     ) -> io::Result<ControlFlow<()>> {
         match self.trial(it)? {
             Trial::Unreachable(_) => {
-                return or_stopped(self.carry_all(it, keep, done, observer).map(ControlFlow::Continue));
+                return or_stopped(self.in_each_database(it, |operator| {
+                    operator.carry_all(it, keep, done, observer).map(ControlFlow::Continue)
+                }));
             }
             Trial::Moved(keys) => {
                 done.keys += keys;

@@ -20,11 +20,23 @@ impl Operator {
     /// When anything is not as expected, or the observer stops the operator.
     pub(super) fn follow(
         &mut self,
+        group: Vec<Move>,
+        keys: &mut usize,
+        observer: Observer<'_>,
+    ) -> io::Result<Vec<Move>> {
+        let ended = self.follow_stages(group, keys, observer);
+        self.forget_ahead();
+        ended
+    }
+
+    fn follow_stages(
+        &mut self,
         mut group: Vec<Move>,
         keys: &mut usize,
         observer: Observer<'_>,
     ) -> io::Result<Vec<Move>> {
         let Some(first) = group.first().cloned() else { return Ok(group) };
+        self.pace.turn_to(&first);
         let recipe = self.recipe(&first)?.with_others(self.other_masters(&first));
         if group.len() > 1 && self.guard.has_replicas() {
             return Ok(group);
@@ -38,12 +50,15 @@ impl Operator {
             next_stage = None;
             // The first check leaves no slot open. After the second one, no key can be new at the source.
             match stage {
-                Stage::Importing => self.refuse_further_databases(&first.from, None)?,
-                Stage::NodeAtTarget => self.refuse_further_databases(&first.from, Some(&group))?,
+                Stage::Importing => self.require_databases(&first)?,
+                Stage::NodeAtTarget => self.require_empty_source(&first.from, &group)?,
                 _ => {}
             }
             if stage == Stage::Migrating {
                 self.close_journal(&first, observer)?;
+            }
+            if let ([it], true) = (&group[..], self.guard.covers(&first)) {
+                self.ask_ahead_of_stage(it, stage, &steps);
             }
             for step in steps {
                 match (step, &group[..]) {
@@ -72,6 +87,7 @@ impl Operator {
                     }
                 }
             }
+            self.forget_ahead();
             if stage == Stage::Keys {
                 group.iter().try_for_each(|it| self.account_for_broken(it))?;
             }
@@ -81,6 +97,31 @@ impl Operator {
             reported(stage).map_or(Ok(()), |done| tell_all(&group, observer, &done))?;
         }
         Ok(left)
+    }
+
+    /// Sends the first requests of a guarded stage to all its nodes at the same time.
+    fn ask_ahead_of_stage(&mut self, it: &Move, stage: Stage, steps: &[Step]) {
+        match (stage, steps) {
+            // A wait between these steps would leave the replies outdated.
+            (Stage::Keys, [Step::DeleteOldCopies { .. }, _]) => self.ask_ahead_of_keys(it),
+            (Stage::NodeAtTarget, [Step::Wait(Wait::Epochs { from, to }), ..]) => {
+                [from, to].into_iter().for_each(|id| self.ask_ahead(id, &[vec!["CLUSTER", "INFO"]]));
+            }
+            (Stage::NodeAtSource, [Step::Wait(Wait::KnowsOwner { by, owner }), ..]) => {
+                let view = [vec!["CLUSTER", "NODES"]];
+                self.ask_ahead(owner, &view);
+                self.guard.watched.get_mut(by).into_iter().for_each(|replica| replica.ask_ahead(&view));
+            }
+            // The other masters learn the owner by gossip too, so their order does not matter.
+            (Stage::NodeAtOthers, _) => {
+                for step in steps {
+                    if let Step::Send { at, command, .. } = step {
+                        self.ask_ahead(at, &[words(command, it.slot).iter().map(String::as_str).collect()]);
+                    }
+                }
+            }
+            _ => {}
+        }
     }
 
     /// Acts on a tolerated refusal. Returns the next stage, if some are skipped.

@@ -64,7 +64,8 @@ impl Operator {
         done: &mut Gathered,
         observer: Observer<'_>,
     ) -> io::Result<ControlFlow<()>> {
-        or_stopped(self.gather_all(it, keep, done, observer)).map_err(|e| {
+        let ended = self.in_each_database(it, |operator| operator.gather_all(it, keep, done, observer));
+        or_stopped(ended).map_err(|e| {
             io::Error::new(e.kind(), format!("bringing the keys of slot {} to its owner: {e}", it.slot))
         })
     }

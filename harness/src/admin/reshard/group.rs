@@ -102,7 +102,7 @@ impl Operator {
     }
 
     /// Moves the keys of open slots, slot by slot. Returns the slots of which the source still holds
-    /// keys, for example because the target has copies of them.
+    /// keys, because the target has copies of them or they are in another database than 0.
     pub(super) fn keys_of_all(
         &mut self,
         group: &[Move],
@@ -115,7 +115,8 @@ impl Operator {
         for (it, found) in group.iter().zip(&found) {
             let mut rest = &found[..];
             while !rest.is_empty() {
-                let (batch, later) = rest.split_at(self.batch().min(rest.len()));
+                let most = self.batch().min(rest.len());
+                let (batch, later) = rest.split_at(self.fit_batch(it, &rest[..most])?);
                 if self.try_migrate(it, batch, observer)? == Migrated::SomeAreThere {
                     break;
                 }

@@ -83,8 +83,12 @@ impl Info {
 
     /// Returns the first database other than 0 that has keys.
     pub(crate) fn further_database(&self) -> Option<u32> {
+        self.further_databases().min()
+    }
+
+    pub(crate) fn further_databases(&self) -> impl Iterator<Item = u32> {
         let with_keys = self.0.iter().filter(|(_, value)| value.starts_with("keys="));
-        with_keys.filter_map(|(name, _)| name.strip_prefix("db")?.parse().ok()).filter(|db| *db != 0).min()
+        with_keys.filter_map(|(name, _)| name.strip_prefix("db")?.parse().ok()).filter(|db| *db != 0)
     }
 
     /// Returns the product and the version of a server other than Slotproof.

@@ -23,14 +23,6 @@ pub(super) const DOWN_LIMIT: Duration = Duration::from_secs(5);
 const DOWN_PAUSE: Duration = Duration::from_millis(50);
 /// How often a node may list the same keys again after they were moved.
 pub(super) const MAX_SAME: usize = 3;
-/// The smallest number of keys in a MIGRATE, with which the operator begins, and the greatest number,
-/// if [`Operator::batch`] does not give one. A slot may have fewer keys.
-pub(super) const FIRST_BATCH: usize = 10;
-const MAX_BATCH: usize = 1000;
-/// A MIGRATE that takes less time than the first value may have more keys, and one that takes more
-/// than the second has too many. The source answers no client meanwhile.
-const SHORT: Duration = Duration::from_millis(2);
-const LONG: Duration = Duration::from_millis(10);
 
 /// What a MIGRATE did.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -51,13 +43,19 @@ pub(super) enum Found {
 }
 
 impl Operator {
-    /// Returns the number of keys for the next MIGRATE.
-    pub(super) fn batch(&self) -> usize {
-        self.batch.or(self.guarded_batch()).unwrap_or(self.adapted).max(1)
-    }
-
     /// Moves keys until the source holds no more keys of the slot.
     pub(super) fn all_keys(
+        &mut self,
+        it: &Move,
+        keys: &mut usize,
+        observer: Observer<'_>,
+    ) -> io::Result<ControlFlow<()>> {
+        let ended = self.in_each_database(it, |operator| operator.keys_of_database(it, keys, observer));
+        self.forget_ahead();
+        ended
+    }
+
+    fn keys_of_database(
         &mut self,
         it: &Move,
         keys: &mut usize,
@@ -66,8 +64,9 @@ impl Operator {
         let (mut last, mut same) = (Vec::new(), 0);
         loop {
             let batch = self.batch();
+            let mut found = self.master(&it.from)?.some_keys(it.slot, batch)?;
+            found.truncate(self.fit_batch(it, &found)?);
             let source = self.master(&it.from)?;
-            let found = source.some_keys(it.slot, batch)?;
             if found.is_empty() {
                 return Ok(ControlFlow::Continue(()));
             }
@@ -261,13 +260,19 @@ impl Operator {
         observer: Observer<'_>,
     ) -> io::Result<Result<(), Value>> {
         let (route, login, timeout_ms) = (self.route(it)?, self.access.clone(), self.migrate_timeout_ms);
+        self.forget_ahead();
+        self.await_turn(it, keys.len(), observer)?;
         self.refuse_restarted(&[it.from, it.to])?;
         self.guard.note_batch(it);
         let before = self.source_before(it)?;
         let (option, begun) = (replace.then_some("REPLACE"), Instant::now());
         let reply = match self.guard.is_recording {
             true => self.migrate_with_journal(it, (&route, option), keys, observer),
-            false => self.master(&it.from)?.migrate(&route, &login, timeout_ms, option, keys),
+            false => {
+                self.master(&it.from)?.migrate(&route, &login, timeout_ms, option, keys).inspect(|reply| {
+                    self.adapt_batch(reply, keys.len(), begun.elapsed());
+                })
+            }
         };
         match (&reply, keys) {
             (Ok(Value::Status(s)), [key]) if s == "OK" => self.guard.note_moved(it, key),
@@ -279,17 +284,22 @@ impl Operator {
             _ => {}
         }
         match reply? {
-            Value::Status(s) if s == "OK" || s == "NOKEY" => {
-                self.adapted = adapted(self.adapted, keys.len(), begun.elapsed());
-                Ok(Ok(()))
-            }
+            Value::Status(s) if s == "OK" || s == "NOKEY" => Ok(Ok(())),
             reply => {
+                self.forget_ahead();
                 // A MIGRATE that fails in any other way may leave copies that no replica has.
                 if !matches!(&reply, Value::Error(e) if e.contains("BUSYKEY")) {
                     self.replicated.remove(&it.to);
                 }
                 Ok(Err(reply))
             }
+        }
+    }
+
+    /// Adapts the batch to a MIGRATE. One that has not reached its target shows nothing about that.
+    pub(super) fn adapt_batch(&mut self, reply: &Value, keys: usize, time: Duration) {
+        if matches!(reply, Value::Status(s) if s == "OK") {
+            self.pace.adapt(keys, time);
         }
     }
 
@@ -314,41 +324,5 @@ impl Operator {
             }
         }
         Ok((first.ok_or_else(|| missing(one))?, second.ok_or_else(|| missing(other))?))
-    }
-}
-
-/// Returns the number of keys for the next MIGRATE, after one with `keys` keys has taken `time`.
-/// `batch` is the present number. A slot may have had fewer keys.
-///
-/// A MIGRATE of few keys takes long if the network is slow, or if the target waits for a disk or for
-/// a replica. Fewer keys would not make it shorter, so the slot would take many times as long.
-fn adapted(batch: usize, keys: usize, time: Duration) -> usize {
-    if time > LONG {
-        (keys / 2).max(FIRST_BATCH)
-    } else if time < SHORT && keys >= batch {
-        (batch * 2).min(MAX_BATCH)
-    } else {
-        batch
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_migrate_has_as_many_keys_as_it_moves_quickly() {
-        let (short, medium, long) = (SHORT / 2, SHORT * 2, LONG * 2);
-        for (batch, keys, time, next) in [
-            (10, 10, short, 20),
-            (10, 9, short, 10),
-            (10, 10, medium, 10),
-            (800, 800, short, MAX_BATCH),
-            (800, 800, long, 400),
-            (800, 4, long, 10),
-            (10, 10, long, 10),
-        ] {
-            assert_eq!(adapted(batch, keys, time), next, "{batch} {keys} {time:?}");
-        }
     }
 }

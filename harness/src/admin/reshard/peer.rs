@@ -14,6 +14,7 @@ use std::time::Duration;
 use slotproof_model::nodes_conf::{self, Loaded};
 use slotproof_model::{Slot, SlotSet, key_slot};
 
+use super::ahead::Ahead;
 use super::session::{Session, is_repeatable};
 use crate::admin::resp::{Connection, Tls, Value, info_field};
 
@@ -100,6 +101,7 @@ pub struct Peer {
     /// `None` after a failure, because the next data could belong to an earlier request.
     connection: Option<Connection>,
     session: Session,
+    ahead: Ahead,
     /// Whether an earlier connection may have made writes, which WAIT on this one does not cover.
     pub(super) has_earlier_writes: bool,
 }
@@ -126,6 +128,7 @@ impl Peer {
             access,
             connection: None,
             session: Session::default(),
+            ahead: Ahead::default(),
             has_earlier_writes: false,
         }
     }
@@ -181,17 +184,84 @@ impl Peer {
 
     fn exchange<A: AsRef<[u8]>>(&mut self, requests: &[&[A]]) -> io::Result<Vec<Value>> {
         self.connection()?;
-        let replies = self.reopen_if_closed().and_then(|()| match self.send_once(requests) {
-            Err(e) if e.kind() == CLOSED && requests.iter().all(|words| is_repeatable(words)) => {
-                self.reopen()?;
-                self.send_once(requests)
-            }
-            replies => replies,
+        let replies = self.take_ahead(requests).and_then(|taken| match taken {
+            Some(reply) => Ok(vec![reply]),
+            None => self.send_now(requests),
         });
         replies.map_err(|e| {
             let first = requests.iter().map(|words| shown(words)).find(|request| request != "ASKING");
             self.fail(first.as_deref().unwrap_or("ASKING"), e)
         })
+    }
+
+    /// Sends requests now whose replies [later calls](super::ahead) take.
+    pub(super) fn ask_ahead(&mut self, requests: &[Vec<&str>]) {
+        // A closed connection is left to the call, which checks for a restart.
+        if let Some(connection) = self.connection.as_mut().filter(|_| self.session.is_replaceable())
+            && !connection.is_closed()
+        {
+            self.ahead.send(connection, requests);
+        }
+    }
+
+    pub(super) fn forget_ahead(&mut self) {
+        self.ahead.forget();
+    }
+
+    /// Reads the replies that are outstanding, and returns the one to this request if it was sent ahead.
+    fn take_ahead<A: AsRef<[u8]>>(&mut self, requests: &[&[A]]) -> io::Result<Option<Value>> {
+        let changes = || !requests.iter().all(|words| is_repeatable(words));
+        let only = if let [words] = requests { Some(*words) } else { None };
+        if let Some(connection) = self.connection.as_mut().filter(|_| self.ahead.is_waiting()) {
+            let was_sent = only.is_some_and(|words| self.ahead.awaits(words));
+            match self.ahead.read(connection, &mut self.session).map_err(clarify) {
+                Err(e) if e.kind() == CLOSED && !(was_sent && changes()) => self.reopen()?,
+                read => read?,
+            }
+        }
+        let reply = only.and_then(|words| self.ahead.take(words));
+        if reply.is_none() && changes() {
+            self.ahead.forget();
+        }
+        Ok(reply)
+    }
+
+    fn send_now<A: AsRef<[u8]>>(&mut self, requests: &[&[A]]) -> io::Result<Vec<Value>> {
+        self.reopen_if_closed()?;
+        match self.send_once(requests) {
+            Err(e) if e.kind() == CLOSED && requests.iter().all(|words| is_repeatable(words)) => {
+                self.reopen()?;
+                self.send_once(requests)
+            }
+            replies => replies,
+        }
+    }
+
+    /// Whether the node is not known to have only database 0.
+    pub(super) fn may_have_databases(&self) -> bool {
+        !self.session.has_one_database
+    }
+
+    /// Returns the database that requests go to.
+    pub(super) fn database(&self) -> u32 {
+        let number = self.session.settings.get("SELECT").and_then(|words| words.get(1));
+        number.and_then(|text| std::str::from_utf8(text).ok()?.parse().ok()).unwrap_or(0)
+    }
+
+    pub(super) fn select(&mut self, database: u32) -> io::Result<()> {
+        if database == self.database() {
+            return Ok(());
+        }
+        self.ahead.forget();
+        self.command(&["SELECT", &database.to_string()])
+    }
+
+    /// Like [`Self::select`], also after an error. A lost connection stays lost, so that the caller notices it.
+    pub(super) fn return_to(&mut self, database: u32) {
+        if database != self.database() && (!self.is_connected() || self.select(database).is_err()) {
+            self.disconnect();
+            self.session.settings.insert("SELECT", vec!["SELECT".into(), database.to_string().into()]);
+        }
     }
 
     fn send_once<A: AsRef<[u8]>>(&mut self, requests: &[&[A]]) -> io::Result<Vec<Value>> {
@@ -228,6 +298,7 @@ impl Peer {
     /// Drops the connection, and returns its state. The next request opens a new one.
     pub(super) fn disconnect(&mut self) -> Session {
         self.connection = None;
+        self.ahead = Ahead::default();
         self.has_earlier_writes = true;
         self.session.end()
     }
@@ -243,7 +314,12 @@ impl Peer {
     /// use, this needs no request.
     pub(super) fn run_id(&mut self) -> io::Result<Option<String>> {
         let is_fresh = self.session.last_reply.is_some_and(|last| last.elapsed() < SIGN_OF_LIFE);
-        if !is_fresh || self.session.run_id.is_none() || self.connection()?.is_closed() {
+        // Unread replies would hide that the connection has ended.
+        if !is_fresh
+            || self.session.run_id.is_none()
+            || self.ahead.is_waiting()
+            || self.connection()?.is_closed()
+        {
             self.call(&["INFO", "server"])?;
         }
         Ok(self.session.run_id.clone())
@@ -357,7 +433,7 @@ impl Peer {
         let words = ["CLUSTER", "NODES"];
         let text = self.text(&words)?;
         super::limits::check_view(&text).map_err(|e| self.wrong("CLUSTER NODES", &e))?;
-        match nodes_conf::parse(text.as_bytes()) {
+        match nodes_conf::parse_view(text.as_bytes()) {
             Ok(Some(view)) => self.note_circle(&view.saved).map(|()| view),
             Ok(None) => Err(self.wrong("CLUSTER NODES", &"an empty answer")),
             Err(e) => Err(self.wrong("CLUSTER NODES", &e)),
@@ -377,16 +453,12 @@ impl Peer {
         Ok([field("cluster_my_epoch")?, field("cluster_current_epoch")?])
     }
 
-    /// Returns the number of keys that the node holds of a slot.
+    /// Returns the number of keys that the node holds of a slot, in all databases.
     ///
     /// # Errors
     /// As [`Self::count`].
     pub fn keys_in_slot(&mut self, slot: u16) -> io::Result<usize> {
-        if self.shows_no_keys {
-            Ok(0)
-        } else {
-            self.count(&["CLUSTER", "COUNTKEYSINSLOT", &slot.to_string()])
-        }
+        Ok(self.keys_in_slots(&[slot])?.remove(&slot).unwrap_or(0))
     }
 
     /// Returns those of the slots of which the node holds keys, with the number of keys. The
@@ -395,6 +467,14 @@ impl Peer {
     /// # Errors
     /// As [`Self::count`].
     pub fn keys_in_slots(&mut self, slots: &[u16]) -> io::Result<BTreeMap<u16, usize>> {
+        if slots.is_empty() {
+            return Ok(BTreeMap::new());
+        }
+        self.count_in_each_database(|peer| peer.keys_in_database(slots))
+    }
+
+    /// Like [`Self::keys_in_slots`], for the selected database.
+    pub(crate) fn keys_in_database(&mut self, slots: &[u16]) -> io::Result<BTreeMap<u16, usize>> {
         let few = if slots.len() > BATCH { self.slots_of_few_keys() } else { None };
         let slots: Vec<u16> =
             slots.iter().copied().filter(|slot| few.as_ref().is_none_or(|few| few.contains(slot))).collect();
@@ -404,7 +484,8 @@ impl Peer {
     /// Like [`Self::keys_in_slots`], and also counts the keys of an import of Valkey, which DBSIZE and
     /// SCAN leave out.
     pub(crate) fn keys_in_each(&mut self, slots: &SlotSet) -> io::Result<BTreeMap<u16, usize>> {
-        self.count_each(&slots.iter().map(u16::from).collect::<Vec<_>>())
+        let slots = Vec::from_iter(slots.iter().map(u16::from));
+        self.count_in_each_database(|peer| peer.count_each(&slots))
     }
 
     fn count_each(&mut self, slots: &[u16]) -> io::Result<BTreeMap<u16, usize>> {

@@ -109,7 +109,8 @@ impl Peer {
         option: Option<&str>,
         keys: &[Vec<u8>],
     ) -> io::Result<Value> {
-        self.call_slow(&migrate_words(route, login, timeout_ms, option, keys), migrate_time(timeout_ms))
+        let words = migrate_words((route, self.database()), login, timeout_ms, option, keys);
+        self.call_slow(&words, migrate_time(timeout_ms))
     }
 
     /// Offers a copy of a key to a node that neither owns nor imports its slot. That node answers
@@ -125,17 +126,17 @@ impl Peer {
     }
 }
 
-/// Returns the request of [`Peer::migrate`].
+/// Returns the request of [`Peer::migrate`], which writes to this database of the target.
 pub(super) fn migrate_words(
-    (host, port): &Route,
+    ((host, port), database): (&Route, u32),
     login: &Access,
     timeout_ms: u64,
     option: Option<&str>,
     keys: &[Vec<u8>],
 ) -> Vec<Vec<u8>> {
-    let (port, timeout) = (port.to_string(), timeout_ms.to_string());
+    let (port, database, timeout) = (port.to_string(), database.to_string(), timeout_ms.to_string());
     let mut words: Vec<&[u8]> =
-        vec![b"MIGRATE", host.as_bytes(), port.as_bytes(), b"", b"0", timeout.as_bytes()];
+        vec![b"MIGRATE", host.as_bytes(), port.as_bytes(), b"", database.as_bytes(), timeout.as_bytes()];
     words.extend(option.map(str::as_bytes));
     words.extend(login.for_migrate());
     words.push(b"KEYS");

@@ -2,6 +2,7 @@
 //! [`Peer`](super::Peer) needs both to replace a connection that the server has closed.
 
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 use std::time::Instant;
 
 use crate::admin::resp::{Value, info_field};
@@ -31,6 +32,8 @@ pub(super) struct Session {
     pub(super) is_bound: bool,
     /// The `run_id` of the server, if a reply on this connection has shown it.
     pub(super) run_id: Option<String>,
+    /// Whether such a reply has shown a server whose clusters have only database 0.
+    pub(super) has_one_database: bool,
     pub(super) last_reply: Option<Instant>,
     is_in_multi: bool,
     is_watching: bool,
@@ -40,6 +43,10 @@ pub(super) struct Session {
 impl Session {
     /// Takes note of an answered request.
     pub(super) fn record<A: AsRef<[u8]>>(&mut self, words: &[A], reply: &Value) {
+        // A transaction has thousands of these, and none has been executed yet.
+        if self.is_in_multi && matches!(reply, Value::Status(text) if text == "QUEUED") {
+            return;
+        }
         let is = |name: &str| is_command(words, name);
         self.last_reply = Some(Instant::now());
         self.is_asking = is("ASKING");
@@ -57,7 +64,9 @@ impl Session {
             self.settings.insert(name, words.iter().map(|word| word.as_ref().to_vec()).collect());
         }
         if self.run_id.is_none() && is("INFO") {
-            self.run_id = reply.text().and_then(|text| info_field(&text, "run_id").map(String::from));
+            let text = reply.text().unwrap_or_default();
+            self.run_id = info_field(&text, "run_id").map(String::from);
+            self.has_one_database = self.run_id.is_some() && info_field(&text, "valkey_version").is_none();
         }
     }
 
@@ -86,7 +95,8 @@ impl Session {
 
 /// Whether a request may be sent again after its reply was lost.
 pub(super) fn is_repeatable<A: AsRef<[u8]>>(words: &[A]) -> bool {
-    REPEATABLE.split(' ').any(|name| is_command(words, name))
+    static NAMES: LazyLock<Vec<&str>> = LazyLock::new(|| REPEATABLE.split(' ').collect());
+    NAMES.iter().any(|name| is_command(words, name))
 }
 
 /// Whether a request begins with the parts of `name`, which has the form `CONFIG|GET`.

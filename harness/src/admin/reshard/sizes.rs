@@ -8,7 +8,7 @@ use crate::admin::resp::Value;
 
 /// The number of requests that are sent before their replies are read. The node serves its other
 /// clients in between.
-const BATCH: usize = 512;
+const BATCH: usize = 1000;
 /// MEMORY USAGE of a Slotproof node walks through the value, and release b8132e00 copies it. It is
 /// only sent for collections with at most this number of elements.
 const FEW_ELEMENTS: u64 = 256;

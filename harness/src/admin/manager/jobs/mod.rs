@@ -18,7 +18,7 @@ pub(crate) use cancel::{Cancel, cancel, remove_left_over};
 pub(crate) use judge::{Job, MAX_ATTEMPTS, Status, called, judge, shown, with_addresses};
 pub(crate) use obstacle::obstacle;
 pub(crate) use record::{Phase, Record};
-pub(crate) use shards::{leader, readings, shard, silent_replica, supposed_shard};
+pub(crate) use shards::{all_shards, leader, readings, shard, silent_replica, supposed_shard};
 
 use super::shell::quote;
 use super::{AGREEMENT, Console, Survey, failed, within};

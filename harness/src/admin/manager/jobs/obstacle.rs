@@ -40,6 +40,14 @@ pub(crate) fn obstacle(
             return Ok(Some(format!("{} does not list its jobs ({why})", survey.called(id))));
         }
     }
+    for id in masters.iter().filter(|(_, atomic)| **atomic == Atomic::Valkey).map(|(id, _)| id) {
+        if let Some(database) = survey.peer(id)?.further_database()? {
+            return Ok(Some(format!(
+                "{} has keys in database {database}, and a job of Valkey can write to the wrong database",
+                survey.called(id)
+            )));
+        }
+    }
     for (from, to) in pairs.iter().filter(|(from, _)| masters[from] != Atomic::Redis) {
         let is_handover = masters[from].with(masters[to]) == Some(Atomic::HandOver);
         for master in [*from, *to].into_iter().filter(|_| is_handover) {

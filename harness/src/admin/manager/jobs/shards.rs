@@ -22,6 +22,16 @@ pub(crate) fn shard(survey: &Survey, master: NodeId) -> Vec<NodeId> {
     std::iter::once(master).chain(replicas.map(|m| m.id)).collect()
 }
 
+/// Returns the [`shard`] of each master that answers.
+pub(crate) fn all_shards(survey: &Survey) -> BTreeMap<NodeId, Vec<NodeId>> {
+    let mut all = BTreeMap::from_iter(survey.masters().map(|master| (master.id, vec![master.id])));
+    for member in &survey.members {
+        let shard = all.get_mut(&leader(member, member.id)).filter(|shard| shard[0] != member.id);
+        shard.into_iter().for_each(|shard| shard.push(member.id));
+    }
+    all
+}
+
 /// Sends INFO to the nodes of these masters' shards. Returns the replies of those that give one.
 pub(crate) fn readings(survey: &mut Survey, masters: &[NodeId]) -> BTreeMap<NodeId, Reading> {
     let nodes: Vec<NodeId> = masters.iter().flat_map(|master| shard(survey, *master)).collect();

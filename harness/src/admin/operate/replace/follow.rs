@@ -3,7 +3,7 @@
 use std::io;
 use std::time::{Duration, Instant};
 
-use crate::admin::manager::{Console, failed};
+use crate::admin::manager::{Console, Work, failed};
 use crate::admin::observe::{Link, Reading};
 use crate::admin::reshard::Peer;
 
@@ -63,13 +63,15 @@ pub(crate) fn synchronise(
     stall_time: Duration,
 ) -> io::Result<()> {
     let (name, mut growth) = (replica.address(), Growth::new());
-    let (mut busy, mut told) = (Instant::now(), Instant::now());
+    let (begun, mut busy) = (Instant::now(), Instant::now());
+    let mut loads_since = None;
     loop {
         let info = state(replica)?;
         if info.is_linked_to(&ask(master, "replication")?) {
             return catch_up(master, replica, stall_time);
         }
-        let loaded = ask(replica, "persistence")?.number("loading_loaded_bytes");
+        let files = ask(replica, "persistence")?;
+        let loaded = files.number("loading_loaded_bytes");
         let read = info.number("master_sync_read_bytes").unwrap_or(0);
         if loaded.is_some() || info.link() == Some(Link::Copying) {
             busy = Instant::now();
@@ -81,10 +83,22 @@ pub(crate) fn synchronise(
                 master.address()
             )));
         }
-        if told.elapsed() >= PROGRESS_PERIOD {
-            console.status(format_args!("{name} has read {read} bytes, and loaded {}.", loaded.unwrap_or(0)));
-            told = Instant::now();
-        }
+        // A dump that the master sends without a file has no size before its end.
+        let (verb, since, all_bytes) = match loaded {
+            Some(_) => {
+                ("loads", *loads_since.get_or_insert_with(Instant::now), files.number("loading_total_bytes"))
+            }
+            None => ("receives", begun, info.number("master_sync_total_bytes")),
+        };
+        let (bytes, all_bytes) = (loaded.unwrap_or(read), all_bytes.filter(|all| *all > 0));
+        console.advance(&Work {
+            doing: &format!("{name} {verb} the data"),
+            bytes,
+            all_bytes,
+            share: all_bytes.map(|all| bytes as f64 / all as f64),
+            elapsed: since.elapsed(),
+            ..Work::default()
+        });
         std::thread::park_timeout(SYNC_PAUSE);
     }
 }

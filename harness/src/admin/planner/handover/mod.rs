@@ -58,13 +58,16 @@ pub(super) fn check(
 
 /// Returns the hand-overs in the order in which they run. Warns of pairs in which only one master has it.
 fn jobs_of<'a>(survey: &Survey, cluster: &'a Cluster, moves: &[Move], notes: &mut Notes) -> Vec<Job<'a>> {
-    let mut counts: BTreeMap<[NodeId; 2], usize> = BTreeMap::new();
+    if !cluster.nodes.iter().any(|n| n.server.hands_over()) {
+        return Vec::new();
+    }
+    let (shards, mut counts) = (jobs::all_shards(survey), BTreeMap::<[NodeId; 2], usize>::new());
     moves.iter().for_each(|it| *counts.entry([it.from, it.to]).or_default() += 1);
     let mut owned: BTreeMap<NodeId, usize> = cluster.voters().map(|n| (n.id, n.slots.len())).collect();
     let (mut joined, mut drained, mut all) = (BTreeMap::<NodeId, usize>::new(), Vec::new(), Vec::new());
     for ([from, to], slots) in moves.iter().filter_map(|it| counts.remove_entry(&[it.from, it.to])) {
-        let [source, target]: [Vec<&Node>; 2] =
-            [from, to].map(|id| jobs::shard(survey, id).iter().filter_map(|id| cluster.node(id)).collect());
+        let [source, target]: [Vec<&Node>; 2] = [from, to]
+            .map(|id| shards.get(&id).into_iter().flatten().filter_map(|id| cluster.node(id)).collect());
         let viewer = survey.member(&from);
         let can_vote = |n: &&Node| {
             let seen = viewer.and_then(|viewer| viewer.seen(&n.id));

@@ -116,21 +116,10 @@ impl Files {
 }
 
 impl Risks<'_> {
-    /// Warns of masters without a replica, and of a target whose replicas do less than those of the source.
+    /// Warns of a target whose replicas do less than those of the source.
     fn replicas(&mut self, Job { source, target, .. }: &Job<'_>) {
         let (from, to, warnings) = (&source[0].address, &target[0].address, &mut self.notes.warnings);
-        if source.len() == 1 {
-            warnings.push(format!(
-                "{from} has no replica. If it fails permanently, the keys that have not left it are lost, \
-                 as without a move"
-            ));
-        }
-        if target.len() == 1 {
-            let before = if source.len() == 1 { "" } else { ", although their source has a replica" };
-            warnings.push(format!(
-                "{to} has no replica. If it fails permanently, the moved keys are lost{before}"
-            ));
-        } else if target.len() < source.len() {
+        if target.len() > 1 && target.len() < source.len() {
             warnings.push(format!(
                 "{to} has {}, and {from} has {}. The keys that have moved survive the permanent failure of \
                  fewer nodes than before",

@@ -19,7 +19,7 @@ use super::snapshot::{Node, Snapshot};
 use super::trial::Trial;
 use super::words::shown;
 use super::{Faults, Part, Tool, Way};
-use crate::admin::manager::set_of;
+use crate::admin::manager::{quote, set_of};
 use crate::admin::reshard::Move;
 pub(super) use pair::{Pair, pairs};
 pub(super) use reads::check_reads;
@@ -62,6 +62,9 @@ pub(super) fn not_in_worlds(snapshot: &Cluster, moves: &[Move], way: &Way, fault
         .collect()
 }
 
+/// Advice names at most this number of nodes.
+const MAX_NAMED: usize = 4;
+
 impl Part for Pair {
     fn sentence(&self, snapshot: &Cluster) -> String {
         let slots = if self.slots.len() == 1 { "slot" } else { "slots" };
@@ -82,15 +85,18 @@ impl Part for Pair {
         let mut ways = Vec::new();
         if way.tool != Tool::Slotproof {
             let text = format!(
-                "Use slotproof cluster in place of {}: it waits until the target knows the epoch of the source, and goes on if a replica replaces a master",
+                "Use slotproof cluster in place of {}",
                 way.tool.command().trim_end_matches(" --cluster")
             );
-            ways.push((text, Way { tool: Tool::Slotproof, ..way.clone() }));
+            let command = Some(format!("slotproof cluster reshard {}", quote(snapshot.address(&self.from))));
+            ways.push((text, Way { tool: Tool::Slotproof, command, ..way.clone() }));
         }
         let target = snapshot.address(&self.to);
+        let (host, port) = target.rsplit_once(':').unwrap_or_default();
+        let bump = format!("redis-cli -h {} -p {port} CLUSTER BUMPEPOCH", quote(host));
         ways.push((
             format!("Send CLUSTER BUMPEPOCH to {target} first, and wait until CLUSTER NODES of all masters shows its new epoch"),
-            Way { bump_first: true, ..way.clone() },
+            Way { bump_first: true, command: Some(bump), ..way.clone() },
         ));
         ways.extend(super::part::hardened(snapshot, way));
         // The worlds of this pair stand for those of other pairs too, so the advice is for all.
@@ -99,10 +105,13 @@ impl Part for Pair {
             snapshot.nodes.iter().filter(may_replace).map(|n| n.address.as_str()).collect();
         if !replicas.is_empty() {
             let text = format!(
-                "Set cluster-replica-no-failover to yes at {} while the slots move. If a master crashes \
-                 meanwhile, start it again: its slots are not served until then. This does not help after a \
-                 permanent failure, so the verdict stays NOT SAFE",
-                replicas.join(", ")
+                "Set cluster-replica-no-failover to yes at {} meanwhile, and restart a master that \
+                 crashes. A permanent failure stays NOT SAFE",
+                if replicas.len() > MAX_NAMED {
+                    "each replica of these masters".into()
+                } else {
+                    replicas.join(", ")
+                }
             );
             ways.push((text, Way { no_failover: true, ..way.clone() }));
         }

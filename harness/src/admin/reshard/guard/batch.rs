@@ -3,9 +3,13 @@
 //!
 //! The keys leave even if the reply with their values is lost. So a source that limits its replies
 //! first has to send the values alone. After any other lost reply they are read from the target.
+//!
+//! A full master of Redis 7.0 or 7.2 refuses each transaction. It gets the same requests without one, and
+//! the target then corrects values that a client has changed in between.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use slotproof_model::{Slot, key_slot};
 
@@ -23,6 +27,8 @@ const NO_KEY: Value = Value::Int(-2);
 enum Attempt {
     /// The reply of MIGRATE or the refusal of the transaction, and the keys that have left.
     Ended(Value, Vec<Entry>),
+    /// Like [`Self::Ended`] without a transaction, so the values may be older than those that have left.
+    Interleaved(Value, Vec<Entry>),
     /// Nothing was done, because the source lacks these keys.
     Lacks(Vec<Vec<u8>>),
     /// The reply was lost, so any of the keys may have left.
@@ -80,20 +86,25 @@ impl Operator {
     ) -> io::Result<Value> {
         let (login, timeout_ms, mut keys) = (self.access.clone(), self.migrate_timeout_ms, keys.to_vec());
         for _ in 0..=keys.len() {
+            // The source has to list its keys again after each part of a divided batch.
+            self.forget_ahead();
             if !self.fits_one_reply(it, &keys)? {
                 let (first, second) = keys.split_at(keys.len() / 2);
+                self.pace.shrink_to(first.len());
                 return match self.migrate_with_journal(it, (route, option), first, observer)? {
                     Value::Status(_) => self.migrate_with_journal(it, (route, option), second, observer),
                     refusal => Ok(refusal),
                 };
             }
-            let (source, migrate) =
-                (self.master(&it.from)?, migrate_words(route, &login, timeout_ms, option, &keys));
+            let source = self.master(&it.from)?;
+            let migrate = migrate_words((route, source.database()), &login, timeout_ms, option, &keys);
+            let begun = Instant::now();
             match transact(source, migrate, &keys, migrate_time(timeout_ms))? {
                 Attempt::Lacks(gone) if gone.is_empty() => {}
                 Attempt::Lacks(gone) => {
                     // No client can write these at the source again. MIGRATE removes those that have expired.
                     let reply = source.migrate(route, &login, timeout_ms, None, &gone)?;
+                    let gone = BTreeSet::from_iter(gone);
                     keys.retain(|key| !gone.contains(key));
                     if keys.is_empty() {
                         return Ok(reply);
@@ -106,13 +117,23 @@ impl Operator {
                         // The steps of a move are repeated for a master without a connection.
                         source.disconnect();
                     }
-                    self.secure_unanswered(it, &keys, observer)?;
+                    self.secure_from_target(it, &keys, observer)?;
                     return Err(error);
                 }
                 Attempt::Ended(reply, entries) => {
-                    if let Some(journal) = &mut self.guard.journal {
-                        journal.entries.extend(entries);
+                    self.adapt_batch(&reply, keys.len(), begun.elapsed());
+                    self.add_to_journal(entries);
+                    self.ask_ahead_after_batch(it);
+                    return self.empty_journal(it, observer).map(|()| reply);
+                }
+                Attempt::Interleaved(reply, entries) => {
+                    self.adapt_batch(&reply, keys.len(), begun.elapsed());
+                    // After a refusal, the target may have other values of keys that have not left.
+                    if !matches!(reply, Value::Status(_)) {
+                        keys = entries.iter().map(|entry| entry.key.to_vec()).collect();
                     }
+                    self.add_to_journal(entries);
+                    self.secure_from_target(it, &keys, observer)?;
                     return self.empty_journal(it, observer).map(|()| reply);
                 }
             }
@@ -159,18 +180,23 @@ impl Operator {
         )))
     }
 
+    /// Adds keys to the journal, in place of older values of them.
+    fn add_to_journal(&mut self, entries: Vec<Entry>) {
+        match &mut self.guard.journal {
+            Some(journal) if journal.entries.is_empty() => journal.entries = entries,
+            Some(journal) => {
+                let all = journal.entries.drain(..).chain(entries).map(|entry| (entry.key.clone(), entry));
+                journal.entries = BTreeMap::from_iter(all).into_values().collect();
+            }
+            None => {}
+        }
+    }
+
     /// Fills the journal from the target, which may have the only copy of these keys. If that fails,
     /// its replicas must have them before any further key moves.
-    fn secure_unanswered(&mut self, it: &Move, keys: &[Vec<u8>], observer: Observer<'_>) -> io::Result<()> {
-        let copied = keys.iter().try_for_each(|key| {
-            let target = self.master(&it.to)?;
-            let payload = target.call_asking(&[&b"DUMP"[..], key])?.ok()?;
-            let life = target.call_asking(&[&b"PTTL"[..], key])?.ok()?;
-            if let Some(journal) = &mut self.guard.journal {
-                journal.entries.extend(entry(key, payload, &life));
-            }
-            io::Result::Ok(())
-        });
+    fn secure_from_target(&mut self, it: &Move, keys: &[Vec<u8>], observer: Observer<'_>) -> io::Result<()> {
+        let copied = self.master(&it.to).and_then(|target| read_imported(target, keys));
+        let copied = copied.map(|entries| self.add_to_journal(entries));
         copied.or_else(|_| self.wait_for_all_replicas(it.to, it, observer)).inspect_err(|_| {
             self.guard.doubts.push(format!(
                 "Slot {} may lack up to {} keys. The reply with their values was lost, and no replica has confirmed \
@@ -195,42 +221,77 @@ impl Operator {
     }
 }
 
+/// Reads the values that a master has of keys whose slot it imports.
+fn read_imported(target: &mut Peer, keys: &[Vec<u8>]) -> io::Result<Vec<Entry>> {
+    let asking = || vec![&b"ASKING"[..]];
+    let requests = keys.iter().flat_map(|key| [asking(), vec![b"DUMP", key], asking(), vec![b"PTTL", key]]);
+    let mut replies = target.call_all(&Vec::from_iter(requests))?.into_iter().skip(1).step_by(2);
+    let mut entries = Vec::new();
+    for key in keys {
+        let [payload, life] = [replies.next(), replies.next()].map(|reply| reply.unwrap_or(Value::Nil).ok());
+        entries.extend(entry(key, payload?, &life?));
+    }
+    Ok(entries)
+}
+
+fn lacks_key(reply: &Value) -> bool {
+    matches!(reply, Value::Error(e) if e.starts_with("ASK ") || e.starts_with("TRYAGAIN "))
+}
+
 fn transact(
     source: &mut Peer,
     migrate: Vec<Vec<u8>>,
     keys: &[Vec<u8>],
     time: Duration,
 ) -> io::Result<Attempt> {
-    let each = |command: &'static str| for_each(command, keys);
-    let requests = each("DUMP").chain(each("PTTL")).chain([migrate]).chain(each("PTTL"));
-    let requests = Vec::from_iter(requests.chain([vec![b"EXEC".to_vec()]]));
-    // Behind a refused MULTI in one pipeline, MIGRATE would run alone.
-    source.command(&["MULTI"])?;
+    let each = |command: &'static str| keys.iter().map(move |key| vec![command.as_bytes(), key]);
+    let mut requests = vec![vec![&b"MULTI"[..]]];
+    requests.extend(each("DUMP").chain(each("PTTL")));
+    requests.push(migrate.iter().map(Vec::as_slice).collect());
+    requests.extend(each("PTTL").chain([vec![&b"EXEC"[..]]]));
+    let inner = 1..requests.len() - 1;
     let mut queued = match source.slowly(time, |source| source.call_all(&requests)) {
         Ok(replies) => replies,
         Err(e) => return Ok(Attempt::Unanswered(e)),
     };
-    let lacks_key = |reply: &Value| matches!(reply, Value::Error(e) if e.starts_with("ASK ") || e.starts_with("TRYAGAIN "));
+    let interleaved = |(reply, entries)| Attempt::Interleaved(reply, entries);
+    // Behind a refused MULTI, each request has run alone.
+    if matches!(queued[0], Value::Error(_)) {
+        return Ok(interleaved(departed(keys, queued.drain(inner).collect())));
+    }
     match queued.iter().find(|reply| matches!(reply, Value::Error(_))) {
         Some(error) if lacks_key(error) => {
             let replies = source.call_all(&Vec::from_iter(each("PTTL")))?;
             let gone = keys.iter().zip(&replies).filter(|(_, reply)| lacks_key(reply));
             return Ok(Attempt::Lacks(gone.map(|(key, _)| key.clone()).collect()));
         }
+        Some(Value::Error(e)) if e.starts_with("OOM ") => {
+            let replies = source.slowly(time, |source| source.call_all(&requests[inner]));
+            return Ok(
+                replies.map_or_else(Attempt::Unanswered, |replies| interleaved(departed(keys, replies)))
+            );
+        }
         Some(error) => return Ok(Attempt::Ended(error.clone(), Vec::new())),
         None => {}
     }
+    match queued.pop() {
+        Some(Value::Array(replies)) if replies.len() == inner.len() => {
+            let (reply, entries) = departed(keys, replies);
+            Ok(Attempt::Ended(reply, entries))
+        }
+        _ => Err(source.wrong("EXEC", &"an answer that makes no sense")),
+    }
+}
+
+/// Returns the reply of MIGRATE and the keys that have left, from the replies to all requests of a batch.
+fn departed(keys: &[Vec<u8>], mut payloads: Vec<Value>) -> (Value, Vec<Entry>) {
     let (count, mut entries) = (keys.len(), Vec::new());
-    let mut payloads = match queued.pop() {
-        Some(Value::Array(all)) if all.len() == 3 * count + 1 => all,
-        _ => return Err(source.wrong("EXEC", &"an answer that makes no sense")),
-    };
     let (after, reply) = (payloads.split_off(2 * count + 1), payloads.remove(2 * count));
     let lives = payloads.split_off(count);
     for (((key, payload), life), after) in keys.iter().zip(payloads).zip(lives).zip(after) {
-        entries.extend(entry(key, payload, &life).filter(|_| after == NO_KEY));
+        entries.extend(entry(key, payload, &life).filter(|_| after == NO_KEY || lacks_key(&after)));
     }
-    Ok(Attempt::Ended(reply, entries))
+    (reply, entries)
 }
 
 fn for_each(command: &'static str, keys: &[Vec<u8>]) -> impl Iterator<Item = Vec<Vec<u8>>> {

@@ -8,7 +8,7 @@ use slotproof_model::recipe::broken::{BrokenBatch, Source};
 
 use super::Guard;
 use crate::admin::observe::count_writes;
-use crate::admin::reshard::{Move, Operator, short};
+use crate::admin::reshard::{Move, Operator, Peer, short};
 use crate::admin::resp::Value;
 
 /// The greatest number of keys that a message names.
@@ -17,17 +17,18 @@ const MAX_NAMED: usize = 10;
 impl Guard {
     /// Notes that both masters may have these keys.
     pub(in crate::admin::reshard) fn note_broken(&mut self, it: &Move, batch: BrokenBatch) {
-        self.broken.entry(it.slot).or_default().push(batch);
+        self.broken.entry(it.slot).or_default().push((self.database, batch));
     }
 
     pub(in crate::admin::reshard) fn is_broken(&self, it: &Move, key: &[u8]) -> bool {
-        self.broken.get(&it.slot).into_iter().flatten().any(|batch| batch.has(key))
+        let mut batches = self.broken.get(&it.slot).into_iter().flatten();
+        batches.any(|(database, batch)| *database == self.database && batch.has(key))
     }
 
     pub(in crate::admin::reshard) fn note_moved(&mut self, it: &Move, key: &[u8]) {
         let Some(batches) = self.broken.get_mut(&it.slot) else { return };
-        batches.iter_mut().for_each(|batch| batch.note_moved(key));
-        batches.retain(|batch| !batch.is_settled());
+        batches.iter_mut().filter(|it| it.0 == self.database).for_each(|(_, batch)| batch.note_moved(key));
+        batches.retain(|(_, batch)| !batch.is_settled());
     }
 
     pub(in crate::admin::reshard) fn forget_broken(&mut self, it: &Move) {
@@ -55,8 +56,11 @@ impl Operator {
         let source = self.master(&it.from)?;
         let now = Source { writes: count_writes(source)?.ok(), run_id: source.run_id()? };
         let mut names = Vec::new();
-        for key in BTreeSet::from_iter(batches.iter().flat_map(|batch| batch.unaccounted(&now))) {
-            if self.master(&it.to)?.call_asking(&[&b"PTTL"[..], key])? != Value::Int(-2) {
+        let keys =
+            batches.iter().flat_map(|(database, batch)| batch.unaccounted(&now).map(|key| (*database, key)));
+        for (database, key) in BTreeSet::from_iter(keys) {
+            let ask = |target: &mut Peer| target.call_asking(&[&b"PTTL"[..], key]);
+            if self.master(&it.to)?.in_database(database, ask)? != Value::Int(-2) {
                 names.push(format!("\"{}\"", short(&key.escape_ascii().to_string())));
             }
         }

@@ -11,6 +11,8 @@ use serde_bytes::ByteBuf;
 use slotproof_model::NodeId;
 
 const MAGIC: &[u8] = b"slotproof journal 1\n";
+/// This format has the number of a database before the rest. Keys of database 0 keep the first one.
+const MAGIC_WITH_DATABASE: &[u8] = b"slotproof journal 2\n";
 const EXTENSION: &str = "journal";
 pub(super) const KEPT: &str = "kept";
 
@@ -25,6 +27,8 @@ pub(super) struct Journal {
     pub(super) history: String,
     pub(super) end: Option<u64>,
     pub(super) entries: Vec<Entry>,
+    #[serde(skip)]
+    pub(super) database: u32,
     #[serde(skip)]
     pub(super) file: Option<PathBuf>,
 }
@@ -65,7 +69,7 @@ pub(crate) fn has_saved_journals() -> bool {
 
 impl Journal {
     pub(super) fn new(slot: u16, shard: Vec<NodeId>, history: String) -> Self {
-        Self { slot, shard, history, end: None, entries: Vec::new(), file: None }
+        Self { slot, shard, history, end: None, entries: Vec::new(), database: 0, file: None }
     }
 
     pub(super) fn is_departure(&self) -> bool {
@@ -76,7 +80,11 @@ impl Journal {
     pub(super) fn save(&mut self, directory: &Path) -> io::Result<()> {
         std::fs::create_dir_all(directory)?;
         let mut file = tempfile::NamedTempFile::new_in(directory)?;
-        file.write_all(&postcard::to_extend(self, MAGIC.to_vec()).map_err(io::Error::other)?)?;
+        let bytes = match self.database {
+            0 => postcard::to_extend(self, MAGIC.to_vec()),
+            database => postcard::to_extend(&(database, &*self), MAGIC_WITH_DATABASE.to_vec()),
+        };
+        file.write_all(&bytes.map_err(io::Error::other)?)?;
         file.as_file().sync_all()?;
         let name = format!("slot-{}-{}-{}.{EXTENSION}", self.slot, now_ms(), std::process::id());
         let path = self.file.clone().unwrap_or_else(|| directory.join(name));
@@ -95,7 +103,10 @@ impl Journal {
 
     pub(super) fn load(path: &Path) -> io::Result<Self> {
         let bytes = std::fs::read(path)?;
-        let read = bytes.strip_prefix(MAGIC).and_then(|rest| postcard::from_bytes::<Self>(rest).ok());
+        let read = match bytes.strip_prefix(MAGIC_WITH_DATABASE) {
+            Some(rest) => postcard::from_bytes(rest).ok().map(|(database, it)| Self { database, ..it }),
+            None => bytes.strip_prefix(MAGIC).and_then(|rest| postcard::from_bytes::<Self>(rest).ok()),
+        };
         let whole = read.filter(|it| it.slot < slotproof_model::SLOTS);
         let journal = whole.ok_or_else(|| io::Error::other("it is damaged, or of a later version"))?;
         Ok(Self { file: Some(path.into()), ..journal })
@@ -117,11 +128,16 @@ mod tests {
 
     #[test]
     fn only_a_whole_file_opens() -> io::Result<()> {
+        [0, 300].into_iter().try_for_each(opens_only_whole)
+    }
+
+    fn opens_only_whole(database: u32) -> io::Result<()> {
         let dir = tempfile::tempdir()?;
         let entries =
             vec![Entry { key: ByteBuf::from("k"), payload: ByteBuf::from("v"), expires_at_ms: Some(9) }];
         let shard = vec![NodeId::from_seed(1)];
-        let mut journal = Journal { slot: 7, shard, history: "h".into(), end: Some(3), entries, file: None };
+        let mut journal =
+            Journal { slot: 7, shard, history: "h".into(), end: Some(3), entries, database, file: None };
         journal.save(dir.path())?;
         let path = journal.file.clone().expect("it is saved");
         assert_eq!(Journal::load(&path)?, journal);

@@ -12,7 +12,7 @@ use slotproof_model::recipe::restart::KeptKey;
 use super::journal::{Journal, KEPT, files, now_ms, saved};
 use super::recovery::restore;
 use super::tracking::ask_when_up;
-use crate::admin::reshard::{Move, Operator};
+use crate::admin::reshard::{Move, Observer, Operator, Peer};
 use crate::admin::resp::Value;
 
 /// A batch of keys in a file.
@@ -62,23 +62,34 @@ impl Kept {
     ) -> io::Result<Vec<&[u8]>> {
         let it = Move { slot: self.slot(), from: owner, to: owner };
         let observer = &mut |_: &Move, _| ControlFlow::Continue(());
-        let master = operator.master(&owner)?;
+        let compare = |master: &mut Peer| self.compare(master, may_revive, &it, observer);
+        let missing = operator.master(&owner)?.in_database(self.journal.database, compare)?;
+        if may_revive {
+            operator.wait_for_all_replicas(owner, &it, observer)?;
+        }
+        Ok(missing)
+    }
+
+    fn compare(
+        &self,
+        master: &mut Peer,
+        may_revive: bool,
+        it: &Move,
+        observer: Observer<'_>,
+    ) -> io::Result<Vec<&[u8]>> {
         let mut missing = Vec::new();
         for entry in &self.journal.entries {
-            let is_at_owner = match ask_when_up(master, [b"PTTL", &entry.key], &it, observer)? {
+            let is_at_owner = match ask_when_up(master, [b"PTTL", &entry.key], it, observer)? {
                 Value::Int(life) => life >= -1,
                 other => return Err(master.unexpected(&["PTTL"], &other)),
             };
             let has_expired = entry.expires_at_ms.is_some_and(|at| at <= now_ms());
             match KeptKey::of(is_at_owner, has_expired, may_revive) {
                 KeptKey::Leave => continue,
-                KeptKey::Restore => restore(master, entry, &it, observer)?,
+                KeptKey::Restore => restore(master, entry, it, observer)?,
                 _ => {}
             }
             missing.push(&entry.key[..]);
-        }
-        if may_revive {
-            operator.wait_for_all_replicas(owner, &it, observer)?;
         }
         Ok(missing)
     }

@@ -11,10 +11,11 @@ mod old_copies;
 mod recovery;
 mod replicas;
 mod restarts;
+mod together;
 mod tracking;
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::time::Duration;
 
@@ -44,9 +45,13 @@ pub(super) struct Guard {
     processes: BTreeMap<NodeId, restarts::Process>,
     /// Whether each source may close a connection because of a large reply.
     limits_replies: BTreeMap<NodeId, bool>,
+    /// The masters that had a limit on their memory when they were first asked.
+    limited: BTreeSet<NodeId>,
+    /// The database whose keys move at the moment.
+    database: u32,
     gives_up_absent: bool,
     /// Connections to the nodes that are watched.
-    watched: BTreeMap<NodeId, Peer>,
+    pub(super) watched: BTreeMap<NodeId, Peer>,
     /// The last move, if the barrier after it has not been passed.
     unsettled: Option<Move>,
     source: old_copies::Source,
@@ -60,8 +65,8 @@ pub(super) struct Guard {
     journal: Option<Journal>,
     /// Whether each MIGRATE adds its keys to the journal.
     pub(super) is_recording: bool,
-    /// The batches of each open slot that both masters may have.
-    broken: BTreeMap<u16, Vec<BrokenBatch>>,
+    /// The batches of each open slot that both masters may have, each with its database.
+    broken: BTreeMap<u16, Vec<(u32, BrokenBatch)>>,
     /// The first count of the writes of each source, by its `run_id`.
     writes: BTreeMap<String, Option<u64>>,
     warnings: Vec<String>,
@@ -73,6 +78,24 @@ impl Guard {
     /// Whether the present move is guarded, and one of its masters has a replica.
     pub(super) fn has_replicas(&self) -> bool {
         !self.replicas.is_empty() || !self.source.replicas.is_empty()
+    }
+
+    /// Whether both masters are known to run Redis or Valkey.
+    pub(super) fn covers(&self, it: &Move) -> bool {
+        [it.from, it.to].iter().all(|id| matches!(self.unmodified.get(id), Some(Some(_))))
+    }
+
+    /// Returns those masters of a move that have `maxmemory`.
+    pub(super) fn with_maxmemory(&self, it: &Move) -> Vec<NodeId> {
+        [it.from, it.to].into_iter().filter(|id| self.limited.contains(id)).collect()
+    }
+
+    /// Notes the database of the next batches. A journal that still has keys keeps theirs.
+    pub(super) fn enter_database(&mut self, database: u32) {
+        self.database = database;
+        if let Some(journal) = self.journal.as_mut().filter(|it| it.entries.is_empty()) {
+            journal.database = database;
+        }
     }
 
     /// Whether a move has failed while a batch was not replicated.
@@ -125,6 +148,7 @@ impl Operator {
                     let reading = Reading { info: Ok(info.clone()), ..Reading::default() };
                     let process = restarts::Process::read(master, &reading)?;
                     self.guard.processes.extend(process.map(|process| (id, process)));
+                    self.guard.limited.extend(reading.memory().filter(|it| it.has_maxmemory).map(|_| id));
                 }
                 if let Err(why) = &info {
                     self.guard.warn(format!(
@@ -137,7 +161,7 @@ impl Operator {
                     .insert(id, release.map(|(product, version)| Rules::of(product, version).rules));
             }
         }
-        Ok([it.from, it.to].iter().all(|id| self.guard.unmodified[id].is_some()))
+        Ok(self.guard.covers(it))
     }
 
     /// Returns what the guards could not do, as sentences without their full stops.
@@ -189,17 +213,31 @@ impl Operator {
     }
 
     fn prepare_once(&mut self, it: &Move, observer: Observer<'_>) -> io::Result<()> {
+        let goes_on =
+            self.guard.unsettled.as_ref().is_some_and(|last| (last.from, last.to) == (it.from, it.to));
+        if goes_on {
+            self.refuse_restarted(&[it.from, it.to])?;
+            self.ask_ahead_of_wait(it.from, 0);
+            self.ask_ahead_of_wait(it.to, 1);
+        }
+        let ended = self.wait_before_slot(it, goes_on, observer);
+        self.forget_ahead();
+        ended
+    }
+
+    /// `goes_on` says that the last slot has moved between the same masters.
+    fn wait_before_slot(&mut self, it: &Move, goes_on: bool, observer: Observer<'_>) -> io::Result<()> {
         let recipe = self.recipe(it)?;
         let Some(barrier) = recipe.barrier() else { return self.conclude(observer) };
-        if self.guard.unsettled.as_ref().is_none_or(|last| (last.from, last.to) != (it.from, it.to)) {
+        if !goes_on {
             if self.is_open(it)? {
                 return Ok(());
             }
             self.may_keep_journal(it)?;
             self.wait(it, barrier, observer)?;
+            self.refuse_restarted(&[it.from, it.to])?;
         }
         self.guard.unsettled = Some(it.clone());
-        self.refuse_restarted(&[it.from, it.to])?;
         self.refuse_unreadable_keys(it)?;
         recipe.preparation().into_iter().try_for_each(|wait| self.wait(it, wait, observer))
     }

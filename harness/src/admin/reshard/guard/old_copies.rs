@@ -12,7 +12,6 @@ use slotproof_model::{NodeId, SavedNode};
 use super::journal::{Journal, saved};
 use super::replicas::{Position, live};
 use crate::admin::reshard::confirm::is_unconfirmed;
-use crate::admin::reshard::keys::FIRST_BATCH;
 use crate::admin::reshard::waits::is_stop;
 use crate::admin::reshard::{Move, Observer, Operator};
 
@@ -36,14 +35,10 @@ impl Source {
 }
 
 impl Operator {
-    /// Returns the number of keys for the next MIGRATE beside replicas. A crash within it leaves them in
-    /// both shards, where a deletion reaches only one copy.
-    pub(in crate::admin::reshard) fn guarded_batch(&self) -> Option<usize> {
-        self.guard.has_replicas().then_some(if self.guard.source.is_late {
-            HURRIED_BATCH
-        } else {
-            FIRST_BATCH
-        })
+    /// Returns the least number of keys for the next MIGRATE. Beside a late replica of the source, each
+    /// moment in which the slot stays open adds writes that its old copies can hide.
+    pub(in crate::admin::reshard) fn hurried_batch(&self) -> usize {
+        if self.guard.source.is_late { HURRIED_BATCH } else { 0 }
     }
 
     /// Notes the position of the source after a batch, and whether its replicas have the batch before it.
@@ -52,7 +47,7 @@ impl Operator {
         if replicas.is_empty() {
             return Ok(());
         }
-        self.guard.departed.batches.push(batch.to_vec());
+        self.guard.departed.batches.push((self.guard.database, batch.to_vec()));
         let now = Position::of_master(self.master(&it.from)?)?;
         if let (Some(before), false) = (self.guard.source.end.replace(now), self.guard.source.is_late) {
             self.guard.source.is_late = !self.have_reached(&replicas, &before);
@@ -60,7 +55,7 @@ impl Operator {
         if self.guard.source.is_late {
             self.track_old_copies();
         } else {
-            self.guard.departed.batches = vec![batch.to_vec()];
+            self.guard.departed.batches = vec![(self.guard.database, batch.to_vec())];
         }
         Ok(())
     }
@@ -84,7 +79,11 @@ impl Operator {
         let Some(&source) = self.guard.departure.as_ref().and_then(|note| note.shard.first()) else {
             return Ok(());
         };
-        let waited = (!has_failed).then(|| self.wait_for_all_replicas(source, it, observer));
+        let waited = (!has_failed).then(|| {
+            self.ask_ahead_of_wait(source, 0);
+            self.wait_for_all_replicas(source, it, observer)
+        });
+        self.forget_ahead();
         if let (Some(Ok(())), Some(note), false) =
             (&waited, &mut self.guard.departure, self.replaced.contains_key(&source))
         {

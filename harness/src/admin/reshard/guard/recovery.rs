@@ -31,6 +31,7 @@ impl Operator {
             return Ok(());
         }
         let now = self.master(&it.to)?.within(LATE, Position::of_master).or_else(|_| {
+            self.forget_ahead();
             self.save_journal();
             Position::of_master(self.master(&it.to)?)
         })?;
@@ -83,7 +84,9 @@ impl Operator {
             // A master that restarts from a snapshot shows the offsets of a successor, but it can
             // lack earlier batches too.
             Fate::Missed if !is_same_node => {
-                journal.entries.iter().try_for_each(|entry| restore(target, entry, it, observer))?;
+                target.in_database(journal.database, |target| {
+                    restore_all(target, &journal.entries, it, observer)
+                })?;
                 now = Position::of_master(target)?;
                 (journal.history, journal.end, journal.shard) =
                     (now.history.clone(), Some(now.offset), shard);
@@ -172,14 +175,35 @@ impl Operator {
     }
 }
 
+/// Like [`restore`], in one pipeline. Until a key is back, a client can create it again without its value.
+fn restore_all(master: &mut Peer, entries: &[Entry], it: &Move, observer: Observer<'_>) -> io::Result<()> {
+    let living = Vec::from_iter(entries.iter().filter_map(|entry| Some((entry, life(entry)?))));
+    let requests = living.iter().flat_map(|(entry, life)| {
+        [vec![&b"ASKING"[..]], vec![b"RESTORE", &entry.key, life.as_bytes(), &entry.payload]]
+    });
+    let replies = master.call_all(&Vec::from_iter(requests))?;
+    for ((entry, _), reply) in living.iter().zip(replies.iter().skip(1).step_by(2)) {
+        if !matches!(reply, Value::Status(_)) && !matches!(reply, Value::Error(e) if e.starts_with("BUSYKEY"))
+        {
+            restore(master, entry, it, observer)?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the time to live for RESTORE, unless the key has expired.
+fn life(entry: &Entry) -> Option<String> {
+    match entry.expires_at_ms.map(|at| at.saturating_sub(now_ms())) {
+        Some(0) => None,
+        ms => Some(ms.unwrap_or(0).to_string()),
+    }
+}
+
 /// Restores a key unless it has expired, or the master has it.
 pub(super) fn restore(master: &mut Peer, entry: &Entry, it: &Move, observer: Observer<'_>) -> io::Result<()> {
     let mut retries = Retries::default();
     loop {
-        let life = match entry.expires_at_ms.map(|at| at.saturating_sub(now_ms())) {
-            Some(0) => return Ok(()),
-            ms => ms.unwrap_or(0).to_string(),
-        };
+        let Some(life) = life(entry) else { return Ok(()) };
         match master.call_asking(&[&b"RESTORE"[..], &entry.key, life.as_bytes(), &entry.payload])? {
             Value::Error(e) if e.starts_with("BUSYKEY") => return Ok(()),
             Value::Error(e) if e.starts_with("CLUSTERDOWN") || lacks_replica(&e) => {

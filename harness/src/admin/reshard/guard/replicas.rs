@@ -119,6 +119,7 @@ impl Operator {
                 let prompt =
                     self.guard.watched.get_mut(&node.id).and_then(|peer| peer.within(LATE, has_it).ok());
                 if prompt.is_none() {
+                    self.forget_ahead();
                     self.save_journal();
                 }
                 match prompt.map_or_else(|| self.guard.watch(node, &self.access).and_then(has_it), Ok) {
@@ -134,6 +135,7 @@ impl Operator {
                 std::thread::park_timeout(begun.elapsed() / 4);
                 continue;
             }
+            self.forget_ahead();
             self.save_journal();
             self.refuse_restarted(&[master])?;
             self.guard.departed.keep_alive();

@@ -20,16 +20,21 @@ use crate::admin::resp::Value;
 /// open connection hears of all writes.
 #[derive(Debug, Default)]
 pub(in crate::admin::reshard) struct Departed {
-    /// The batches that replicas may still have, and that are not tracked yet.
-    pub(super) batches: Vec<Vec<Vec<u8>>>,
+    /// The batches that replicas may still have, and that are not tracked yet, each with its database.
+    pub(super) batches: Vec<(u32, Vec<Vec<u8>>)>,
     /// The replication stream of the target before the first key.
     target_history: Option<String>,
     /// The stream of the source that the keys have left.
     source_history: String,
-    trackers: BTreeMap<NodeId, Result<Tracker, String>>,
+    /// One tracker for each replica and database.
+    trackers: BTreeMap<(NodeId, u32), Result<Tracker, String>>,
 }
 
 impl Departed {
+    pub(super) fn is_tracked(&self) -> bool {
+        !self.trackers.is_empty()
+    }
+
     /// Uses the tracking connections during a wait, so that no replica closes them as idle.
     pub(in crate::admin::reshard) fn keep_alive(&mut self) {
         for tracker in self.trackers.values_mut() {
@@ -54,17 +59,13 @@ impl Operator {
         let guard = &mut self.guard;
         let batches = std::mem::take(&mut guard.departed.batches);
         let answers = |node: &&SavedNode| guard.watched.get(&node.id).is_none_or(Peer::is_connected);
-        for node in guard.source.replicas.iter().filter(answers).filter(|_| !batches.is_empty()) {
-            let tracker = guard
-                .departed
-                .trackers
-                .entry(node.id)
-                .or_insert_with(|| Tracker::open(node, &self.access).map_err(|e| e.to_string()));
-            let history = &guard.departed.source_history;
-            if let Ok(Err(e)) =
-                tracker.as_mut().map(|it| batches.iter().try_for_each(|keys| it.add(keys, history)))
-            {
-                *tracker = Err(e.to_string());
+        for node in guard.source.replicas.iter().filter(answers) {
+            for (database, keys) in &batches {
+                let open = || Tracker::open(node, *database, &self.access).map_err(|e| e.to_string());
+                let tracker = guard.departed.trackers.entry((node.id, *database)).or_insert_with(open);
+                if let Ok(Err(e)) = tracker.as_mut().map(|it| it.add(keys, &guard.departed.source_history)) {
+                    *tracker = Err(e.to_string());
+                }
             }
         }
     }
@@ -75,8 +76,10 @@ impl Operator {
         it: &Move,
         observer: Observer<'_>,
     ) -> io::Result<()> {
-        let tracker = self.guard.departed.trackers.remove(&it.from);
-        if tracker.is_none() && self.guard.source.replicas.is_empty() {
+        let all = std::mem::take(&mut self.guard.departed.trackers).into_iter();
+        let trackers: BTreeMap<_, _>;
+        (trackers, self.guard.departed.trackers) = all.partition(|((node, _), _)| *node == it.from);
+        if trackers.is_empty() && self.guard.source.replicas.is_empty() {
             return Ok(());
         }
         let history = Position::of_master(self.master(&it.from)?)?.history;
@@ -88,14 +91,30 @@ impl Operator {
         let now = Position::of_master(self.master(&it.to)?)?.history;
         let before = self.guard.departed.target_history.get_or_insert_with(|| now.clone());
         let fate = Fate::of((before, None), &now, None);
-        let Some(tracker) = tracker.map(|it| it.map_err(io::Error::other)) else { return Ok(()) };
+        if trackers.is_empty() {
+            return Ok(());
+        }
+        let mut deleted = Ok(0);
+        for ((_, database), tracker) in trackers {
+            let delete = |target: &mut Peer| {
+                tracker.map_err(io::Error::other)?.delete_all((target, fate), it, observer)
+            };
+            match self.master(&it.to)?.in_database(database, delete) {
+                Err(e) if is_stop(&e) => return Err(e),
+                ended => deleted = deleted.and_then(|sum| Ok(sum + ended?)),
+            }
+        }
+        // The report of a write does not name its database, so a copy may have stayed because of another key.
+        if deleted.is_ok() && !self.further_databases(&it.from)?.is_empty() {
+            deleted =
+                Err(io::Error::other("a write to a key of the same name in another database keeps a copy"));
+        }
         let (source, slot) = (self.master(&it.from)?.address(), it.slot);
-        let harm = match tracker.and_then(|t| t.delete_all((self.master(&it.to)?, fate), it, observer)) {
+        let harm = match deleted {
             Ok(0) => return Ok(()),
             Ok(n) => format!(
                 "still had {n} moved keys of slot {slot}. These copies are deleted, but clients may have read them"
             ),
-            Err(e) if is_stop(&e) => return Err(e),
             Err(e) => format!(
                 "may have old copies of moved keys of slot {slot}, so a deleted key can come back ({e})"
             ),
@@ -106,12 +125,13 @@ impl Operator {
 }
 
 impl Tracker {
-    fn open(node: &SavedNode, access: &Access) -> io::Result<Self> {
+    fn open(node: &SavedNode, database: u32, access: &Access) -> io::Result<Self> {
         let (mut reader, mut listener) = (connect(node, access)?, connect(node, access)?);
         let id = listener.count(&["CLIENT", "ID"])?.to_string();
         listener.call(&["SUBSCRIBE", "__redis__:invalidate"])?.ok()?;
         reader.command(&["CLIENT", "TRACKING", "ON", "REDIRECT", &id])?;
         reader.command(&["READONLY"])?;
+        reader.select(database)?;
         Ok(Self { reader, listener, copies: OldCopies::default() })
     }
 

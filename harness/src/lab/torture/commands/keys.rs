@@ -66,11 +66,12 @@ pub(super) struct Keys {
 
 impl Keys {
     pub(super) fn new(case: &Case) -> Self {
-        // The numbers of each tag, in the order of `Written`. Slot 0 takes two batches of ten keys,
-        // whatever the client deletes. A restore needs a cluster that no client writes to.
+        // The numbers of each tag, in the order of `Written`. Slot 0 takes two batches, whatever the
+        // client deletes. In a rebalance the second one has grown. A restore needs a cluster that no client writes to.
         let counts = match case.subject {
             Subject::Create => [[0; 3]; 3],
             Subject::Restore => [[1, 0, 0]; 3],
+            Subject::Rebalance => [[22, 3, 3], [2, 1, 1], [2, 1, 1]],
             _ => [[12, 3, 3], [2, 1, 1], [2, 1, 1]],
         };
         let mut all = Vec::new();

@@ -1,0 +1,311 @@
+//! What the files and the replicas of a cluster leave open to one fault. No world shows this: in a
+//! world a restart keeps all keys, and a master without a replica never fails permanently.
+//!
+//! **A verdict has a condition only for what the nodes do not show.** What they show is a risk.
+
+use std::collections::BTreeSet;
+
+use slotproof_model::NodeId;
+
+use super::cluster::Cluster;
+use super::faults::Faults;
+use super::snapshot::{Facts, Node};
+use super::tried::{Finding, Harm, Tried};
+use crate::admin::manager::{counted, quote};
+
+/// With fewer masters, no majority is left to elect the replica of one that has failed.
+const ENOUGH_MASTERS: usize = 3;
+
+/// What a restart of a node keeps, from the worst case.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Files {
+    /// It has no append-only file.
+    Snapshots,
+    /// Redis and Valkey reply before they write to the file while an fsync is slow.
+    WrittenLate,
+    /// The append-only file awaits a rewrite, which may be the first one.
+    Unfinished,
+    /// It does not show its settings.
+    Unshown,
+    /// It is a replica that does not answer, but may run.
+    Silent,
+    /// It keeps all writes unless its machine loses power.
+    SyncedLate,
+    Durable,
+}
+
+#[derive(Clone, Debug)]
+struct Exposed {
+    id: NodeId,
+    address: String,
+    master: Option<NodeId>,
+    has_slots: bool,
+    /// `None` for saved views, and for a node that is down.
+    files: Option<Files>,
+    is_slotproof: bool,
+    is_hardened: bool,
+    can_be_hardened: bool,
+    /// Whether it is a master that gets from its replica at a start what its files lack.
+    is_refilled: bool,
+    has_replica: bool,
+}
+
+/// A risk that an operator can remove, and how.
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
+#[non_exhaustive]
+pub struct Removable {
+    /// What can happen, as a sentence without its full stop.
+    pub risk: String,
+    /// What to do about it, as a sentence without its full stop.
+    pub remedy: String,
+    /// The commands for that, without the options of a login. Words in capitals such as `NEW_NODE` must be replaced.
+    pub commands: Vec<String>,
+}
+
+/// The nodes of a cluster, and the shards that a change concerns.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Exposure {
+    nodes: Vec<Exposed>,
+    /// The masters of these shards. Without any, the change concerns all.
+    shards: BTreeSet<NodeId>,
+}
+
+impl Files {
+    fn of(node: &Node, facts: &Facts) -> Option<Self> {
+        let reading = facts.reading(&node.id)?;
+        let policy = facts.policies.get(&node.id).copied().unwrap_or_default();
+        let is_late = !node.server.is_slotproof() && policy.may_be_everysec();
+        Some(match reading.has_aof() {
+            None => Self::Unshown,
+            Some(false) => Self::Snapshots,
+            Some(true) if is_late && policy.fsync.is_some() => Self::WrittenLate,
+            Some(true) if reading.awaits_rewrite() => Self::Unfinished,
+            Some(true) if is_late => Self::Unshown,
+            Some(true) if policy.always_syncs => Self::Durable,
+            Some(true) => Self::SyncedLate,
+        })
+    }
+
+    /// Whether these faults are known to lose writes that the node has acknowledged.
+    fn loses(self, faults: Faults) -> bool {
+        match self {
+            Self::Snapshots | Self::WrittenLate => faults.crashes > 0 || faults.power_failures > 0,
+            Self::SyncedLate => faults.power_failures > 0,
+            _ => false,
+        }
+    }
+
+    /// Returns the event that loses writes, what it loses, and the setting that causes this.
+    fn loss(self) -> [&'static str; 3] {
+        match self {
+            Self::Snapshots => ["restart", "all since the last snapshot", "`appendonly` is off"],
+            Self::WrittenLate => {
+                ["restart", "two seconds of writes on a slow disk", "`appendfsync` is everysec"]
+            }
+            _ => ["power failure", "the last writes", "not every write is synced"],
+        }
+    }
+}
+
+/// Names the first of some nodes, and counts the others.
+fn several<'a>(mut nodes: impl Iterator<Item = &'a Exposed>) -> Option<String> {
+    let first = &nodes.next()?.address;
+    Some(match nodes.count() {
+        0 => first.clone(),
+        others => format!("{first} and {}", counted(others, "other node")),
+    })
+}
+
+impl Exposure {
+    pub(super) fn of(cluster: &Cluster, facts: &Facts) -> Self {
+        let silent = BTreeSet::from_iter(cluster.silent_replicas().map(|(n, _)| cluster.nodes[n].id));
+        let may_run = |node: &&Node| !node.is_down || silent.contains(&node.id);
+        let followed = BTreeSet::from_iter(cluster.nodes.iter().filter(may_run).filter_map(|n| n.master));
+        let exposed = |node: &Node| {
+            let (is_hardened, has_replica) = (node.server.rules == "hardened", followed.contains(&node.id));
+            Exposed {
+                id: node.id,
+                address: node.address.clone(),
+                master: node.master,
+                has_slots: !node.slots.is_empty(),
+                files: if node.is_down { Some(Files::Silent) } else { Files::of(node, facts) },
+                is_slotproof: node.server.is_slotproof(),
+                is_hardened,
+                can_be_hardened: node.server.can_be_hardened(),
+                is_refilled: is_hardened && has_replica && cluster.settings_of(node).start_asks_peers(),
+                has_replica,
+            }
+        };
+        Self { nodes: cluster.nodes.iter().filter(may_run).map(exposed).collect(), shards: BTreeSet::new() }
+    }
+
+    /// Leaves the shards of other masters out of what an operator should remove.
+    pub(super) fn narrow_to(&mut self, masters: impl IntoIterator<Item = NodeId>) {
+        self.shards = masters.into_iter().collect();
+    }
+
+    fn concerned(&self) -> impl Iterator<Item = &Exposed> + Clone {
+        self.nodes
+            .iter()
+            .filter(|n| self.shards.is_empty() || self.shards.contains(&n.master.unwrap_or(n.id)))
+    }
+
+    fn with_files(&self, files: Files) -> Option<String> {
+        several(self.concerned().filter(|n| n.files == Some(files)))
+    }
+
+    fn masters(&self) -> impl Iterator<Item = &Exposed> + Clone {
+        self.nodes.iter().filter(|n| n.master.is_none() && n.has_slots)
+    }
+
+    /// Whether one of these faults is known to lose writes at some node, with or without a change.
+    pub(super) fn loses_writes(&self, faults: Faults) -> bool {
+        self.nodes.iter().any(|n| n.files.is_some_and(|files| files.loses(faults)))
+    }
+
+    /// Whether these faults can meet files of which it is not known what they keep.
+    pub(super) fn is_in_doubt(&self, faults: Faults) -> bool {
+        let is_unknown =
+            |n: &Exposed| matches!(n.files, Some(Files::Unfinished | Files::Unshown | Files::Silent));
+        (faults.crashes > 0 || faults.power_failures > 0) && self.nodes.iter().any(is_unknown)
+    }
+
+    /// Names the nodes that do not show what their files keep.
+    pub(super) fn warnings(&self, faults: Faults) -> Vec<String> {
+        let nodes = |files| several(self.nodes.iter().filter(|n| n.files == Some(files)));
+        let silent = nodes(Files::Silent).map(|nodes| {
+            format!(
+                "After a promotion, a restart may not keep the data of {nodes}: no answer shows the files"
+            )
+        });
+        let unshown = nodes(Files::Unshown).map(|nodes| {
+            format!("A restart may not keep the data of {nodes}: `appendonly` or `appendfsync` is not shown")
+        });
+        silent.into_iter().chain(unshown).filter(|_| self.is_in_doubt(faults)).collect()
+    }
+
+    /// Returns what an operator can remove. Only a risk of power failures depends on the faults.
+    pub(super) fn removable(&self, entry: &str, faults: Faults) -> Vec<Removable> {
+        let call = |words: &str| format!("slotproof cluster call {} {words}", quote(entry));
+        let mut all = Vec::new();
+        let mut add = |risk: String, remedy: &str, commands: Vec<String>| {
+            all.push(Removable { risk, remedy: remedy.into(), commands });
+        };
+        let settings = match (faults.power_failures > 0, self.concerned().all(|n| n.is_slotproof)) {
+            (true, _) => "appendonly yes appendfsync always no-appendfsync-on-rewrite no",
+            (false, true) => "appendonly yes",
+            (false, false) => "appendonly yes appendfsync always",
+        };
+        let weak = [Files::Snapshots, Files::WrittenLate, Files::SyncedLate];
+        for files in weak.into_iter().filter(|files| files.loses(Faults { crashes: 1, ..faults })) {
+            let (Some(nodes), [event, loss, cause]) = (self.with_files(files), files.loss()) else {
+                continue;
+            };
+            add(
+                format!("A {event} of {nodes} can lose {loss}: {cause}"),
+                "Set this, also in the nodes' configuration",
+                vec![call(&format!("CONFIG SET {settings}"))],
+            );
+        }
+        if let Some(nodes) = self.with_files(Files::Unfinished) {
+            add(
+                format!(
+                    "The append-only file of {nodes} awaits a rewrite. If that is the first one, a restart can lose all keys"
+                ),
+                "Wait until this shows no rewrite, and repeat a failed one by BGREWRITEAOF",
+                vec![call("INFO persistence")],
+            );
+        }
+        let is_alone = |n: &&Exposed| {
+            n.master.is_none() && !n.has_replica && (n.has_slots || self.shards.contains(&n.id))
+        };
+        let alone = self.concerned().filter(is_alone);
+        let join = |n: &Exposed| {
+            format!("slotproof cluster add-node NEW_NODE {0} --master-id {0}", quote(&n.address))
+        };
+        if let Some(nodes) = several(alone.clone()) {
+            add(
+                format!("A permanent failure of {nodes} loses keys"),
+                "Add a replica to each",
+                alone.map(join).collect(),
+            );
+        }
+        if let Some(nodes) = several(self.concerned().filter(|n| n.can_be_hardened)) {
+            add(
+                format!("The rules of {nodes} have the known bugs of another server"),
+                HARDEN,
+                vec![HARDENED_NODE.into()],
+            );
+        }
+        all
+    }
+
+    /// Returns what the whole cluster risks in any case.
+    pub(super) fn existing(&self, faults: Faults) -> Vec<String> {
+        let all = self.masters().count();
+        let count = |is_it: &dyn Fn(&Exposed) -> bool| {
+            Some(self.masters().filter(|n| is_it(n)).count())
+                .filter(|n| *n > 0)
+                .map(|n| format!("{n} of {all} masters"))
+        };
+        let loses = |n: &Exposed| n.files.is_some_and(|files| files.loses(Faults { crashes: 1, ..faults }));
+        let has_replicas = self.masters().any(|n| n.has_replica);
+        let risks = [
+            count(&|n| loses(n) && !n.is_refilled).map(|some| format!("{some} can lose writes in a restart")),
+            count(&|n| !n.has_replica).map(|some| format!("{some} have no replica to replace them")),
+            has_replicas.then(|| match all < ENOUGH_MASTERS {
+                true => "With fewer than three masters, no replica is elected".into(),
+                false => "A failover loses the writes that the replica has not received".into(),
+            }),
+        ];
+        risks.into_iter().flatten().collect()
+    }
+
+    /// Returns the losses of a move between these masters that is no hand-over.
+    ///
+    /// Under other rules than the hardened ones, the failover of such a master can lose keys. So its
+    /// permanent failure counts without a failover too, or a cluster would seem safer without replicas.
+    pub(super) fn losses_of_move(&self, masters: &BTreeSet<NodeId>, faults: Faults) -> Vec<Tried> {
+        let masters = self.nodes.iter().filter(|n| masters.contains(&n.id));
+        let is_weak = |n: &&Exposed| !n.is_refilled && n.files.is_some_and(|files| files.loses(faults));
+        let mut losses =
+            Vec::from_iter(masters.clone().find(is_weak).map(|n| n.restart("gives or takes keys")));
+        let has_no_majority = self.masters().count() < ENOUGH_MASTERS;
+        let is_final = |n: &&Exposed| !n.is_hardened && (!n.has_replica || n.has_slots && has_no_majority);
+        let ending = masters.filter(is_final).min_by_key(|n| n.has_replica).filter(|_| faults.crashes > 0);
+        losses.extend(ending.map(|node| {
+            let fault = format!("{} fails permanently", node.address);
+            let steps = vec![format!("{} gives or takes keys", node.address), format!("{fault} (fault)")];
+            match node.has_replica {
+                true => loss(fault, Harm::Unreachable, "no majority is left to elect its replica", steps),
+                false => loss(fault, Harm::KeyLost, "it has no replica", steps),
+            }
+        }));
+        losses
+    }
+
+    /// Returns the loss that a promotion adds, if the new master has weaker files than the old one.
+    pub(super) fn loss_of_promotion(&self, old: NodeId, new: NodeId, faults: Faults) -> Option<Tried> {
+        let [old, new] = [old, new].map(|id| self.nodes.iter().find(|n| n.id == id));
+        let (before, after) = (old?.files?, new?.files?);
+        (after < before && after.loses(faults)).then(|| new.map(|it| it.restart("becomes the master")))?
+    }
+}
+
+/// The remedy against the rules of another server at a Slotproof node, and its command.
+pub(super) const HARDEN: &str = "Start the nodes with cluster-rules hardened, one after the other";
+pub(super) const HARDENED_NODE: &str = "slotproof node CONFIG_FILE --cluster-rules hardened";
+
+impl Exposed {
+    fn restart(&self, before: &str) -> Tried {
+        let (address, [event, lost, cause]) = (&self.address, self.files.unwrap_or(Files::Snapshots).loss());
+        let fault = format!("{address} has a {event}");
+        let steps = vec![format!("{address} {before}"), format!("{fault} (fault)")];
+        loss(fault, Harm::KeyLost, &format!("it lacks {lost}, because {cause}"), steps)
+    }
+}
+
+fn loss(fault: String, harm: Harm, complaint: &str, steps: Vec<String>) -> Tried {
+    let finding = Finding { harm, property: "S6".into(), complaint: complaint.into(), steps };
+    Tried { findings: vec![finding], crashes: 1, is_of_setup: true, ..Tried::without_world(fault) }
+}
