@@ -1,5 +1,7 @@
 //! Tests of `cluster backup` and `cluster restore`.
 
+mod plain;
+
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 

@@ -8,12 +8,14 @@ use slotproof::admin::backup::{RestoreOptions, backup, restore};
 use slotproof::admin::manager::Console;
 use slotproof::admin::reshard::Access;
 
+use super::changes::{SlotList, slot_ranges};
+
 #[derive(Args, Debug)]
 pub(super) struct Backup {
     /// A node of the cluster: host:port, or a URL such as rediss://user:password@host:port.
     #[arg(value_name = "HOST:PORT")]
     entry: String,
-    /// Directory of the backup.
+    /// Directory of the backup. For a restore it may also have plain or gzipped dumps, or be one dump.
     #[arg(value_name = "DIR")]
     directory: PathBuf,
     /// Has no effect, because no question is asked.
@@ -29,6 +31,13 @@ pub(super) struct Restore {
     /// keys are left out.
     #[arg(long)]
     skip_misplaced: bool,
+    /// Restore only these slots, such as those of a lost shard: 0-5460. The other slots go on serving.
+    #[arg(long, value_name = "RANGES", value_parser = slot_ranges)]
+    ranges: Option<SlotList>,
+    /// Let the keys stay that the restored slots have, and add only the missing ones. A key that a client
+    /// has deleted since the backup comes back.
+    #[arg(long)]
+    keep_existing: bool,
 }
 
 impl Backup {
@@ -41,6 +50,8 @@ impl Restore {
     pub(super) fn run(&self, console: &mut dyn Console, access: &Access) -> io::Result<()> {
         let mut options = RestoreOptions::default();
         options.skip_misplaced = self.skip_misplaced;
+        options.slots = self.ranges.clone().map(|list| list.0);
+        options.keep_existing = self.keep_existing;
         restore(console, &self.backup.entry, access, &self.backup.directory, &options)
     }
 }

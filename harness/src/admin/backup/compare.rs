@@ -14,15 +14,17 @@ pub(super) struct Compared {
     pub(super) equal: usize,
     pub(super) expired: usize,
     pub(super) missing: usize,
+    pub(super) different: usize,
 }
 
-/// Compares all keys. The first one that has another value or expiry is an error, which ends with `advice`.
+/// Compares all keys. With an `advice`, the first one that has another value or expiry is an error that
+/// ends with it.
 pub(super) fn compare(
     console: &mut dyn Console,
     step: &str,
     contents: &Contents<'_>,
     target: &mut Target,
-    advice: &str,
+    advice: Option<&str>,
 ) -> io::Result<Compared> {
     let mut found = Compared::default();
     contents.visit(console, step, &mut |database, batch| {
@@ -37,11 +39,13 @@ pub(super) fn compare(
                     found.equal += 1;
                 } else if reading.is_missing() {
                     found.missing += 1;
-                } else {
+                } else if let Some(advice) = advice {
                     let (key, address) = (key_name(&entry.key), master.peer.address());
                     return Err(failed(format!(
                         "the key {key} at {address} differs from the backup. {advice}"
                     )));
+                } else {
+                    found.different += 1;
                 }
             }
             Ok(())

@@ -5,18 +5,21 @@ use std::io;
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use slotproof_model::SLOTS;
+use slotproof_model::{SLOTS, Slot, SlotSet};
 use slotproof_node::rdb::crc64;
 
 use super::file::{self, Entry, Summary, Visit};
 use super::manifest::{self, Shard, at};
+use super::plain;
 use super::progress::Meter;
-use crate::admin::manager::{Console, counted};
+use crate::admin::manager::{Console, counted, failed, ranges_text, set_of};
 
 /// A backup whose files are whole.
 pub(super) struct Contents<'d> {
     directory: &'d Path,
     shards: Vec<Shard>,
+    /// The slots that are restored.
+    pub(super) slots: SlotSet,
     /// A number that tells it from other backups.
     pub(super) identity: u64,
     pub(super) needs: Needs,
@@ -67,13 +70,17 @@ pub(super) fn omissions(shard: &Shard, summary: &Summary) -> Vec<String> {
 }
 
 impl<'d> Contents<'d> {
-    /// Reads all files to their ends.
+    /// Reads all files to their ends. With `only`, the keys of other slots are left out.
     pub(super) fn check(
         console: &mut dyn Console,
-        directory: &'d Path,
+        path: &'d Path,
+        only: Option<SlotSet>,
         skip_misplaced: bool,
     ) -> io::Result<Self> {
-        let shards = manifest::read(directory)?;
+        let (is_whole, slots) = (only.is_none(), only.unwrap_or_else(|| set_of(0..SLOTS)));
+        let (directory, listed) = (manifest::directory_of(path), manifest::read(path, &slots)?);
+        let is_plain = listed.is_none();
+        let shards = listed.map_or_else(|| plain::find(path), Ok)?;
         let (mut identity, mut warnings) = (0, Vec::new());
         let mut meter = Meter::start(console, "Checking the checksums", manifest::size(&shards));
         for shard in &shards {
@@ -88,11 +95,16 @@ impl<'d> Contents<'d> {
         let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as i64;
         let mut libraries = BTreeMap::new();
         let mut meter = Meter::start(console, "Reading the keys", manifest::size(&shards));
+        // The slots of which a file has keys, and those of which several have.
+        let (mut used, mut shared) = (set_of([]), set_of([]));
         for shard in &shards {
-            let summary = file::read(directory, shard, &mut meter, &mut |database, batch| {
+            let mut own = set_of([]);
+            let summary = file::read(directory, shard, &slots, &mut meter, &mut |database, batch| {
+                batch.iter().for_each(|it| _ = own.insert(Slot::new(it.slot as u16)));
                 batch.iter().filter(|it| !it.has_expired(now_ms)).for_each(|it| needs.add(database, it));
                 Ok(())
             })?;
+            own.iter().filter(|slot| !used.insert(*slot)).for_each(|slot| _ = shared.insert(slot));
             has_its_keys(shard, &summary, skip_misplaced)
                 .map_err(|why| at(&directory.join(&shard.file), why))?;
             warnings.extend(omissions(shard, &summary));
@@ -106,8 +118,19 @@ impl<'d> Contents<'d> {
                 }
             }
         }
+        if let Some(slot) = shared.iter().next() {
+            plain::require_distinct_keys(console, directory, &shards, &shared)?;
+            warnings.push(format!(
+                "Several files have keys of {}, such as {slot}. If slots have moved during the backup, it may lack \
+                 keys or have old ones",
+                counted(shared.len(), "slot")
+            ));
+        }
+        if is_plain {
+            warnings.push(completeness(&shards, &slots, &used, is_whole)?);
+        }
         warnings.iter().for_each(|text| console.say(format_args!("[WARNING] {text}.")));
-        Ok(Self { directory, shards, identity, needs, libraries })
+        Ok(Self { directory, shards, slots, identity, needs, libraries })
     }
 
     /// Visits all keys, and shows that as a step with this name.
@@ -115,7 +138,32 @@ impl<'d> Contents<'d> {
         let mut meter = Meter::start(console, step, manifest::size(&self.shards));
         self.shards
             .iter()
-            .try_for_each(|shard| file::read(self.directory, shard, &mut meter, visit).map(drop))
+            .try_for_each(|shard| file::read(self.directory, shard, &self.slots, &mut meter, visit).map(drop))
+    }
+}
+
+/// Returns the warning about dumps without a manifest. They have keys in the slots `used`.
+///
+/// # Errors
+/// If a file seems to be missing, unless the operator has named the slots.
+fn completeness(shards: &[Shard], wanted: &SlotSet, used: &SlotSet, is_whole: bool) -> io::Result<String> {
+    let files = counted(shards.len(), "file");
+    let gap = plain::find_gap(wanted, used).map(|(first, last)| {
+        format!("no file has a key of the slots {first}-{last}, so the dump of a master seems to be missing")
+    });
+    match gap {
+        Some(gap) if is_whole => {
+            Err(failed(format!("{gap}. Add it, or name the slots to restore with --ranges")))
+        }
+        Some(gap) => Ok(format!("There is no manifest, and {gap}")),
+        None if used.is_empty() && !is_whole => {
+            Err(failed(format!("no file has a key of {}", ranges_text(wanted))))
+        }
+        None => Ok(format!(
+            "No manifest shows that the backup is whole with {files}. It has keys in {} of {} slots",
+            used.len(),
+            wanted.len()
+        )),
     }
 }
 

@@ -1,10 +1,11 @@
 //! Reads the RDB file of a shard, one batch of keys at a time.
 
 use std::fs::File;
-use std::io::{self, Read};
+use std::io::{self, Read, Seek};
 use std::path::Path;
 
-use slotproof_model::key_slot;
+use flate2::read::MultiGzDecoder;
+use slotproof_model::{SlotSet, key_slot};
 use slotproof_node::data::{EncodingLimits, StreamPart, Value, ValueRef};
 use slotproof_node::rdb::{Item, RdbReader, crc64};
 
@@ -18,6 +19,42 @@ const BATCH_KEYS: usize = 1000;
 const BATCH_BYTES: usize = 4 << 20;
 /// What an element counts for in addition to its own bytes. No encoding needs more.
 const ELEMENT: usize = 32;
+
+const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
+
+/// The content of a file, which may be compressed with gzip.
+pub(super) struct Source {
+    content: Box<dyn Read>,
+    /// It shares its position with the reader of the content.
+    file: File,
+    position: u64,
+}
+
+impl Source {
+    pub(super) fn open(path: &Path) -> io::Result<Self> {
+        let (mut file, mut magic) = (File::open(path)?, [0; 2]);
+        let is_gzip = file.read_exact(&mut magic).is_ok() && magic == GZIP_MAGIC;
+        file.rewind()?;
+        let plain = file.try_clone()?;
+        let content: Box<dyn Read> =
+            if is_gzip { Box::new(MultiGzDecoder::new(plain)) } else { Box::new(plain) };
+        Ok(Self { content, file, position: 0 })
+    }
+
+    /// Like [`Read::read`], and reports the bytes that this has taken from the disk.
+    fn read_piece(&mut self, piece: &mut [u8], meter: &mut Meter<'_>) -> io::Result<usize> {
+        let len = self.read(piece)?;
+        let now = self.file.stream_position()?;
+        meter.advance(now.saturating_sub(std::mem::replace(&mut self.position, now)));
+        Ok(len)
+    }
+}
+
+impl Read for Source {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.content.read(buffer)
+    }
+}
 
 /// A key of a file.
 pub(super) struct Entry {
@@ -90,14 +127,17 @@ pub(super) type Visit<'v> = &'v mut dyn FnMut(usize, &[Entry]) -> io::Result<()>
 /// zero with `rdbchecksum no`. This comes before [`read`], in which a damaged length could take much memory.
 pub(super) fn checksum(directory: &Path, shard: &Shard, meter: &mut Meter<'_>) -> io::Result<(String, bool)> {
     let path = directory.join(&shard.file);
-    let body = shard.bytes.checked_sub(8).ok_or_else(|| at(&path, "it is damaged: it ends too early"))?;
-    let mut file = File::open(&path).map_err(|e| at(&path, e))?.take(body);
-    let (mut piece, mut crc, mut end) = (vec![0; PIECE], 0, [0; 8]);
-    while let len @ 1.. = file.read(&mut piece).map_err(|e| at(&path, e))? {
-        crc = crc64(crc, &piece[..len]);
-        meter.advance(len);
+    let mut file = Source::open(&path).map_err(|e| at(&path, e))?;
+    let (mut piece, mut crc, mut end) = (vec![0; PIECE], 0, Vec::new());
+    while let len @ 1.. =
+        file.read_piece(&mut piece, meter).map_err(|e| at(&path, format!("it is damaged: {e}")))?
+    {
+        end.extend_from_slice(&piece[..len]);
+        let body = end.len().saturating_sub(8);
+        crc = crc64(crc, &end[..body]);
+        end.drain(..body);
     }
-    file.into_inner().read_exact(&mut end).map_err(|e| at(&path, e))?;
+    let end = end.try_into().map_err(|_| at(&path, "it is damaged: it ends too early"))?;
     let (text, stated) = (format!("{crc:016x}"), u64::from_le_bytes(end));
     if ![0, crc].contains(&stated) || shard.crc64.as_ref().is_some_and(|it| !it.eq_ignore_ascii_case(&text)) {
         return Err(at(&path, "it is damaged, or belongs to another backup: its checksum is wrong"));
@@ -105,17 +145,18 @@ pub(super) fn checksum(directory: &Path, shard: &Shard, meter: &mut Meter<'_>) -
     Ok((text, stated == crc))
 }
 
-/// Visits the keys that are in the slots of a shard.
+/// Visits the keys that are in the slots of a shard, as far as these are `wanted`.
 pub(super) fn read(
     directory: &Path,
     shard: &Shard,
+    wanted: &SlotSet,
     meter: &mut Meter<'_>,
     visit: Visit<'_>,
 ) -> io::Result<Summary> {
     let (path, slots) = (directory.join(&shard.file), shard.slot_set());
-    let mut file = File::open(&path).map_err(|e| at(&path, e))?;
+    let mut file = Source::open(&path).map_err(|e| at(&path, e))?;
     let (mut reader, mut piece) = (RdbReader::new(EncodingLimits::default(), true), vec![0; PIECE]);
-    let (mut summary, mut start) = (Summary::default(), 0);
+    let (mut summary, mut start, mut fed) = (Summary::default(), 0, 0);
     let (mut batch, mut database, mut bytes) = (Vec::new(), 0, 0);
     loop {
         let item = reader.read_item().map_err(|bad| at(&path, format!("Slotproof cannot read it: {bad}")))?;
@@ -126,20 +167,22 @@ pub(super) fn read(
         };
         if ends_batch && !batch.is_empty() || batch.len() >= BATCH_KEYS || bytes >= BATCH_BYTES {
             visit(database, &batch)?;
+            meter.count_keys(batch.len());
             (batch, bytes) = (Vec::new(), 0);
         }
         match item {
             None => {
-                let len = file.read(&mut piece).map_err(|e| at(&path, e))?;
+                let len = file.read_piece(&mut piece, meter).map_err(|e| at(&path, e))?;
                 if len == 0 {
                     return Err(at(&path, "it is damaged: it ends too early"));
                 }
                 reader.feed(&piece[..len]);
-                meter.advance(len);
+                fed += len as u64;
                 continue;
             }
             Some(Item::Slice) => continue,
             Some(Item::Key { key, .. }) if !slots.contains(key_slot(&key)) => summary.misplaced += 1,
+            Some(Item::Key { key, .. }) if !wanted.contains(key_slot(&key)) => summary.keys += 1,
             Some(Item::Key { db, key, value, expiry, .. }) => {
                 let entry = Entry::new(key, value, expiry, reader.offset() - start);
                 (database, bytes) = (db, bytes + entry.bytes);
@@ -147,7 +190,9 @@ pub(super) fn read(
                 batch.push(entry);
             }
             Some(Item::Library { text }) => summary.libraries.push(text),
-            Some(Item::End) if reader.offset() != shard.bytes => {
+            Some(Item::End)
+                if reader.offset() != fed || file.read(&mut piece).map_err(|e| at(&path, e))? > 0 =>
+            {
                 return Err(at(&path, "it is damaged: bytes follow its end"));
             }
             Some(Item::End) => {

@@ -66,23 +66,26 @@ pub(super) fn text(created_unix: u64, shards: Vec<Shard>) -> io::Result<String> 
     Ok(serde_json::to_string_pretty(&Manifest { version: VERSION, created_unix, shards })? + "\n")
 }
 
-/// Reads the list in a directory. Each slot is in exactly one shard, and each file has its size.
-pub(super) fn read(directory: &Path) -> io::Result<Vec<Shard>> {
-    std::fs::read_dir(directory).map_err(|e| at(directory, e))?;
+/// Returns the directory that the names of a backup's files start from. `path` may be a single dump.
+pub(super) fn directory_of(path: &Path) -> &Path {
+    path.parent().filter(|_| !path.is_dir()).unwrap_or(path)
+}
+
+/// Reads the list in a directory, if there is one, and returns the shards with `wanted` slots. Each slot
+/// is in exactly one shard, and each of their files has its size.
+pub(super) fn read(directory: &Path, wanted: &SlotSet) -> io::Result<Option<Vec<Shard>>> {
+    directory.metadata().map_err(|e| at(directory, e))?;
     let name = [MANIFEST, UNFINISHED, OF_CLI].into_iter().find(|name| directory.join(name).is_file());
     let path = directory.join(name.unwrap_or_default());
-    let shards = match name {
+    let mut shards = match name {
         Some(MANIFEST) => read_own(&path)?,
         Some(OF_CLI) => read_of_cli(directory, &path)?,
         Some(_) => return Err(at(directory, "this backup was not finished")),
-        None => {
-            return Err(at(
-                directory,
-                format!("there is neither {MANIFEST} nor {OF_CLI}, so this is no backup"),
-            ));
-        }
+        None => return Ok(None),
     };
     covers_slots(&shards).map_err(|why| at(&path, why))?;
+    shards
+        .retain(|shard| shard.slots.is_empty() || shard.slot_set().iter().any(|slot| wanted.contains(slot)));
     for shard in &shards {
         if shard.file.contains('/') {
             return Err(at(&path, format!("{:?} is not the name of a file in this directory", shard.file)));
@@ -96,7 +99,7 @@ pub(super) fn read(directory: &Path) -> io::Result<Vec<Shard>> {
             ));
         }
     }
-    Ok(shards)
+    Ok(Some(shards))
 }
 
 fn parse<T: DeserializeOwned>(path: &Path) -> io::Result<T> {

@@ -7,6 +7,7 @@ mod contents;
 mod file;
 mod layout;
 mod manifest;
+mod plain;
 mod progress;
 mod restore;
 mod save;

@@ -2,36 +2,42 @@
 
 use std::time::{Duration, Instant};
 
-use crate::admin::manager::Console;
-use crate::admin::readiness::bytes;
+use crate::admin::manager::{Console, Work, bytes};
 
-/// How often the progress is printed.
-pub(super) const PERIOD: Duration = Duration::from_secs(3);
+/// How often a backup says how much it has received.
+pub(super) const PERIOD: Duration = Duration::from_millis(200);
 
 /// The progress of a step that reads files.
 pub(super) struct Meter<'c> {
     console: &'c mut dyn Console,
+    step: &'c str,
+    keys: Option<u64>,
     done_bytes: u64,
     all_bytes: u64,
-    told: Instant,
+    begun: Instant,
 }
 
 impl<'c> Meter<'c> {
-    pub(super) fn start(console: &'c mut dyn Console, step: &str, all_bytes: u64) -> Self {
+    pub(super) fn start(console: &'c mut dyn Console, step: &'c str, all_bytes: u64) -> Self {
         console.say(format_args!(">>> {step} ({})", bytes(all_bytes)));
-        Self { console, done_bytes: 0, all_bytes, told: Instant::now() }
+        Self { console, step, keys: None, done_bytes: 0, all_bytes, begun: Instant::now() }
     }
 
-    pub(super) fn advance(&mut self, read: usize) {
-        self.done_bytes += read as u64;
-        if self.told.elapsed() >= PERIOD {
-            let percent = self.done_bytes.saturating_mul(100) / self.all_bytes.max(1);
-            self.console.say(format_args!(
-                "    {percent} % ({} of {})",
-                bytes(self.done_bytes),
-                bytes(self.all_bytes)
-            ));
-            self.told = Instant::now();
-        }
+    pub(super) fn count_keys(&mut self, keys: usize) {
+        *self.keys.get_or_insert(0) += keys as u64;
+    }
+
+    /// Reports that this number of further bytes was read from the disk.
+    pub(super) fn advance(&mut self, read: u64) {
+        self.done_bytes += read;
+        self.console.advance(&Work {
+            doing: self.step,
+            keys: self.keys,
+            all_keys: None,
+            bytes: self.done_bytes,
+            all_bytes: Some(self.all_bytes),
+            share: Some(self.done_bytes as f64 / self.all_bytes.max(1) as f64),
+            elapsed: self.begun.elapsed(),
+        });
     }
 }

@@ -6,13 +6,16 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
+use slotproof_model::{NodeId, SLOTS, key_slot};
+
 use super::compare::{Compared, compare};
 use super::contents::Contents;
 use super::layout::Layout;
 use super::target::{Master, Target};
 use super::write::{for_drafts, write};
+use crate::admin::manager::choose::existing;
 use crate::admin::manager::shell::quote;
-use crate::admin::manager::{Console, Survey, counted, failed};
+use crate::admin::manager::{Console, Member, Survey, counted, failed};
 use crate::admin::observe::Reading;
 use crate::admin::operate::{change, synchronise};
 use crate::admin::reshard::{Access, Peer};
@@ -27,10 +30,16 @@ pub struct RestoreOptions {
     /// Whether a backup of `redis-cli` is restored although a file has keys of slots that its master did
     /// not own. These keys are left out.
     pub skip_misplaced: bool,
+    /// The slots to restore, such as those of a lost shard. Other slots may have keys and clients.
+    pub slots: Option<Vec<u16>>,
+    /// Whether the restored slots may have keys and clients too. Their keys stay as they are, and a key
+    /// that clients have deleted since the backup comes back.
+    pub keep_existing: bool,
 }
 
 /// Fills an empty cluster of any size from a directory of [`backup`](super::backup) or of
-/// `redis-cli --cluster backup`, and verifies each key. It also finishes an interrupted run.
+/// `redis-cli --cluster backup`, from a directory of plain or gzipped dumps, or from one dump. It verifies
+/// each key, and also finishes an interrupted run.
 ///
 /// # Errors
 /// Before any change: when a file is missing or damaged, or the cluster has other keys or cannot hold
@@ -43,16 +52,22 @@ pub fn restore(
     options: &RestoreOptions,
 ) -> io::Result<()> {
     let unchanged = |e| failed(format!("nothing was changed: {e}"));
-    let contents = Contents::check(console, directory, options.skip_misplaced).map_err(unchanged)?;
+    let only = options.slots.as_deref().map(existing).transpose()?;
+    let contents = Contents::check(console, directory, only, options.skip_misplaced).map_err(unchanged)?;
     change(console, |console, run| {
         Survey::take(entry, access)
             .and_then(|first| run.begin_with_all(console, &first))
             .map_err(unchanged)?;
         let (mut survey, layout) = Layout::at_rest(entry, access).map_err(unchanged)?;
-        run.narrow_to(console, &survey, &Vec::from_iter(survey.addresses().into_keys()))
-            .map_err(unchanged)?;
+        let is_restored = |master: &&Member| master.slots.iter().any(|slot| contents.slots.contains(slot));
+        let nodes = match options.slots {
+            Some(_) => Vec::from_iter(survey.masters().filter(is_restored).map(|master| master.id)),
+            None => survey.addresses().into_keys().collect(),
+        };
+        run.narrow_to(console, &survey, &nodes).map_err(unchanged)?;
         let mut target = Target::open(&mut survey, &contents).map_err(unchanged)?;
-        let may_have_drafts = has_no_other_keys(console, entry, &contents, &mut target).map_err(unchanged)?;
+        let may_have_drafts = options.keep_existing
+            || has_no_other_keys(console, entry, &contents, &mut target).map_err(unchanged)?;
 
         let unfinished = |e| {
             failed(format!(
@@ -62,13 +77,21 @@ pub fn restore(
         if may_have_drafts {
             target.sum(|master| for_drafts(master, "UNLINK")).map_err(unfinished)?;
         }
-        let found = fill(console, &survey, &contents, &mut target).map_err(unfinished)?;
+        let found =
+            fill(console, &survey, &contents, &mut target, options.keep_existing).map_err(unfinished)?;
         layout.is_unchanged(&survey).map_err(unfinished)?;
         for absent in &survey.absent {
             console.say(format_args!("[WARNING] A node has not got the keys: {}.", absent.why));
         }
         if found.expired > 0 {
             console.say(format_args!("Expired since the backup: {}.", counted(found.expired, "key")));
+        }
+        for (keys, fate) in
+            [(found.different, "have another value, which stays"), (found.missing, "were deleted meanwhile")]
+        {
+            if keys > 0 {
+                console.say(format_args!("[WARNING] Keys of the backup that {fate}: {keys}."));
+            }
         }
         let (keys, masters) = (counted(found.equal, "key"), counted(target.masters.len(), "master"));
         Ok(format!("Restored and verified {keys} at {masters}."))
@@ -82,16 +105,28 @@ fn has_no_other_keys(
     contents: &Contents<'_>,
     target: &mut Target,
 ) -> io::Result<bool> {
-    let size = |master: &mut Master| master.peer.count(&["DBSIZE"]);
+    let is_whole = contents.slots.len() == usize::from(SLOTS);
+    let size = |master: &mut Master| match is_whole {
+        true => master.peer.count(&["DBSIZE"]),
+        false => {
+            Ok(master.peer.keys_in_database(&master.slots)?.into_values().fold(0, usize::saturating_add))
+        }
+    };
     let present = target.sum(size)?;
     if present == 0 {
         return Ok(false);
     }
-    let advice = format!(
-        "A restore needs an empty cluster. This deletes all its keys: slotproof cluster call --only-masters {} FLUSHALL",
-        quote(entry)
-    );
-    let equal = compare(console, "Comparing the keys that the cluster has", contents, target, &advice)?.equal;
+    let advice = match is_whole {
+        true => format!(
+            "A restore needs an empty cluster. This deletes all its keys: slotproof cluster call --only-masters {} FLUSHALL",
+            quote(entry)
+        ),
+        false => "Check that these are the lost slots. With --keep-existing their keys stay, and only the missing ones \
+                  are restored, also those that clients have deleted"
+            .into(),
+    };
+    let equal =
+        compare(console, "Comparing the keys that the cluster has", contents, target, Some(&advice))?.equal;
     if present == equal {
         return Ok(false);
     }
@@ -103,7 +138,7 @@ fn has_no_other_keys(
     let living = target.sum(|master| {
         let (mut cursor, mut count) = (None, 0);
         while let Some(keys) = master.peer.scan(&mut cursor)? {
-            count += keys.len();
+            count += keys.iter().filter(|key| contents.slots.contains(key_slot(key))).count();
         }
         Ok(size(master)?.min(count))
     })?;
@@ -120,6 +155,7 @@ fn fill(
     survey: &Survey,
     contents: &Contents<'_>,
     target: &mut Target,
+    keeps_existing: bool,
 ) -> io::Result<Compared> {
     let evicted = evictions(target)?;
     for master in &mut target.masters {
@@ -131,8 +167,9 @@ fn fill(
     contents.visit(console, "Writing the keys", &mut |database, batch| {
         target.divide(database, batch, write).map(drop)
     })?;
+    let advice = "Stop all clients and delete that key, or let it stay with --keep-existing";
     let found =
-        compare(console, "Verifying the keys", contents, target, "Stop all clients, and delete that key");
+        compare(console, "Verifying the keys", contents, target, Some(advice).filter(|_| !keeps_existing));
     // A key may be evicted during its comparison, or after it.
     if let Some(position) = evictions(target)?.iter().zip(evicted).position(|(now, before)| *now != before) {
         return Err(failed(format!(
@@ -141,14 +178,16 @@ fn fill(
         )));
     }
     let found = found?;
-    if found.missing > 0 {
+    // A restart or a failover is found by its history, so otherwise a client has deleted such a key.
+    if found.missing > 0 && !keeps_existing {
         return Err(failed(format!(
             "the cluster lacks {} that it had accepted",
             counted(found.missing, "key")
         )));
     }
     for replica in &survey.members {
-        if let Some(master) = replica.master.and_then(|id| survey.member(&id)) {
+        let is_restored = |id: &NodeId| target.masters.iter().any(|master| master.id == *id);
+        if let Some(master) = replica.master.filter(is_restored).and_then(|id| survey.member(&id)) {
             let [master, replica] =
                 [master, replica].map(|it| Peer::open(&it.peer.host, it.peer.port, &survey.access));
             synchronise(console, &mut master?, &mut replica?, STALL_TIME)?;

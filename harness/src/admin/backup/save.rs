@@ -7,7 +7,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{OnceLock, mpsc};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use slotproof_model::NodeId;
 
@@ -17,9 +17,8 @@ use super::layout::Layout;
 use super::manifest::{self, MANIFEST, OF_CLI, Shard, UNFINISHED, at};
 use super::progress::{Meter, PERIOD};
 use crate::admin::manager::replicas::{RESCUE, survivors};
-use crate::admin::manager::{Console, Member, Survey, counted, doubt, failed};
+use crate::admin::manager::{Console, Member, Survey, Work, counted, doubt, failed};
 use crate::admin::observe::Reading;
-use crate::admin::readiness::bytes;
 use crate::admin::reshard::{Access, Peer};
 
 /// The number of masters that send their dumps at the same time.
@@ -186,6 +185,7 @@ fn receive_all(
         let result = positions.take_while(|it| *it < all && error.get().is_none()).try_for_each(receive);
         result.unwrap_or_else(|e| drop(error.set(e)));
     };
+    let begun = Instant::now();
     std::thread::scope(|scope| {
         // The channel closes when the last thread has ended.
         let (running, ended) = mpsc::channel::<()>();
@@ -197,13 +197,19 @@ fn receive_all(
             spawned.map(drop).unwrap_or_else(|e| drop(error.set(e)));
         }
         while ended.recv_timeout(PERIOD) == Err(mpsc::RecvTimeoutError::Timeout) {
-            match (received.load(Ordering::Relaxed), done.load(Ordering::Relaxed)) {
-                (0, _) => console.say(format_args!(
-                    "    The masters prepare their dumps, or wait for repl-diskless-sync-delay"
-                )),
-                (received, done) => console
-                    .say(format_args!("    {} so far; {done} of {all} files are complete", bytes(received))),
-            }
+            let (bytes, done) = (received.load(Ordering::Relaxed), done.load(Ordering::Relaxed));
+            let doing = match bytes {
+                0 => "The masters prepare their dumps, or wait for repl-diskless-sync-delay".into(),
+                _ => format!("{done} of {all} files"),
+            };
+            let share = (done > 0).then(|| done as f64 / all as f64);
+            console.advance(&Work {
+                doing: &doing,
+                bytes,
+                share,
+                elapsed: begun.elapsed(),
+                ..Work::default()
+            });
         }
     });
     error.into_inner().map_or(Ok(()), Err)
@@ -231,7 +237,7 @@ fn read_back(
     let mut meter = Meter::start(console, "Reading the keys", size);
     for (shard, (sum, is_confirmed)) in shards.iter_mut().zip(sums) {
         shard.crc64 = Some(sum);
-        match file::read(directory, shard, &mut meter, &mut |_, _| Ok(())) {
+        match file::read(directory, shard, &shard.slot_set(), &mut meter, &mut |_, _| Ok(())) {
             Ok(summary) => {
                 shard.keys = Some(summary.keys);
                 warnings.extend(omissions(shard, &summary));

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
 
-use slotproof_model::{SLOTS, key_slot};
+use slotproof_model::{NodeId, SLOTS, key_slot};
 use slotproof_node::rdb::restore_libraries;
 
 use super::contents::{Contents, Needs, library_name};
@@ -24,12 +24,15 @@ const MAX_BULK: usize = 512 << 20;
 /// The masters of a cluster, each with a connection that only the restore uses.
 pub(super) struct Target {
     pub(super) masters: Vec<Master>,
-    /// The position of the master of each slot.
-    owners: Vec<usize>,
+    /// The position of the master of each slot that is restored.
+    owners: Vec<Option<usize>>,
 }
 
 pub(super) struct Master {
+    pub(super) id: NodeId,
     pub(super) peer: Peer,
+    /// Its slots that are restored.
+    pub(super) slots: Vec<u16>,
     database: usize,
     /// The size of the longest argument that it accepts.
     pub(super) max_bulk: usize,
@@ -43,6 +46,22 @@ impl Master {
             self.peer.command(&["SELECT", &database.to_string()])?;
         }
         Ok(())
+    }
+
+    /// Fails if this number of further bytes would evict the keys of its other slots, or block their writes.
+    fn require_room(&mut self, needed: u64) -> io::Result<()> {
+        // An interrupted run has used a part of the room already.
+        let is_begun = !self.peer.keys_in_slots(&self.slots)?.is_empty();
+        match Reading::of_info(&mut self.peer)?.memory().filter(|it| it.has_maxmemory && !is_begun) {
+            Some(memory) if !memory.fits(needed) => Err(failed(format!(
+                "the keys need more than {}, and {} uses {} of its maxmemory of {}",
+                bytes(needed),
+                self.peer.address(),
+                bytes(memory.used),
+                bytes(memory.limit)
+            ))),
+            _ => Ok(()),
+        }
     }
 
     /// Returns its time, which decides what has expired, as Unix time in milliseconds.
@@ -81,14 +100,20 @@ impl Master {
 }
 
 impl Target {
-    /// Connects to the masters that own slots, and checks that all nodes can hold their part of the backup.
+    /// Connects to the masters of the slots that are restored, and checks that all nodes can hold their part of the backup.
     pub(super) fn open(survey: &mut Survey, contents: &Contents<'_>) -> io::Result<Self> {
         let access = Access { patience: survey.access.patience.max(BATCH_TIMEOUT), ..survey.access.clone() };
         let (mut it, mut shares) =
-            (Self { masters: Vec::new(), owners: vec![0; SLOTS.into()] }, BTreeMap::new());
-        for member in survey.masters().filter(|member| !member.slots.is_empty()) {
-            for slot in member.slots.iter().map(|slot| usize::from(u16::from(slot))) {
-                it.owners[slot] = it.masters.len();
+            (Self { masters: Vec::new(), owners: vec![None; SLOTS.into()] }, BTreeMap::new());
+        for member in survey.masters() {
+            let slots = Vec::from_iter(
+                member.slots.iter().filter(|slot| contents.slots.contains(*slot)).map(u16::from),
+            );
+            if slots.is_empty() {
+                continue;
+            }
+            for slot in slots.iter().copied().map(usize::from) {
+                it.owners[slot] = Some(it.masters.len());
                 *shares.entry(member.id).or_insert(0) += contents.needs.slot_bytes[slot];
             }
             let mut peer = Peer::open(&member.peer.host, member.peer.port, &access)?;
@@ -100,9 +125,18 @@ impl Target {
                     "the backup has a string of {longest} bytes. Raise proto-max-bulk-len at {address}"
                 )));
             }
-            let mut master =
-                Master { peer, database: 0, max_bulk: max_bulk.unwrap_or(MAX_BULK), drafts: BTreeMap::new() };
+            let mut master = Master {
+                id: member.id,
+                peer,
+                slots,
+                database: 0,
+                max_bulk: max_bulk.unwrap_or(MAX_BULK),
+                drafts: BTreeMap::new(),
+            };
             master.missing_libraries(contents)?;
+            if master.slots.len() < member.slots.len() {
+                master.require_room(shares[&member.id])?;
+            }
             it.masters.push(master);
         }
         for member in &mut survey.members {
@@ -120,7 +154,9 @@ impl Target {
             let slot = usize::from(u16::from(key_slot(number.to_string().as_bytes())));
             if !std::mem::replace(&mut is_named[slot], true) {
                 let name = format!("slotproof-restore-{identity:016x}-{{{number}}}");
-                self.masters[self.owners[slot]].drafts.insert(slot, name);
+                self.owners[slot]
+                    .into_iter()
+                    .for_each(|owner| _ = self.masters[owner].drafts.insert(slot, name.clone()));
                 left -= 1;
             }
             number += 1;
@@ -136,7 +172,11 @@ impl Target {
         mut work: impl FnMut(&mut Master, &[&Entry]) -> io::Result<()>,
     ) -> io::Result<usize> {
         let (mut shares, mut expired) = (BTreeMap::<usize, Vec<&Entry>>::new(), batch.len());
-        batch.iter().for_each(|entry| shares.entry(self.owners[entry.slot]).or_default().push(entry));
+        for entry in batch {
+            let owner =
+                self.owners[entry.slot].ok_or_else(|| failed(format!("slot {} has no owner", entry.slot)))?;
+            shares.entry(owner).or_default().push(entry);
+        }
         for (owner, mut entries) in shares {
             let master = &mut self.masters[owner];
             let now_ms = master.now_ms()?;
