@@ -194,8 +194,8 @@ pub(super) struct Planning {
     #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = limits::duration)]
     stall_time: Duration,
     /// Move at most this number of keys in a second.
-    #[arg(long, value_name = "KEYS")]
-    max_rate: Option<NonZeroU32>,
+    #[arg(long, value_name = "KEYS", value_parser = clap::value_parser!(u32).range(1..))]
+    max_rate: Option<u32>,
     /// Move the slots even if one crash meanwhile can lose keys or hide them from clients, and do
     /// not explore crashes. The guarded move between masters of Valkey or Redis needs no such consent.
     #[arg(long)]
@@ -226,7 +226,7 @@ impl Planning {
         let mut options = MigrationOptions::default();
         options.moves = MoveOptions { plan_first, plan_time: self.plan_time, ..moves.into() };
         options.stall_time = self.stall_time;
-        options.max_rate = self.max_rate;
+        options.max_rate = self.max_rate.and_then(NonZeroU32::new);
         options.accept_evictions = self.accept_evictions;
         // The library cannot tell a timeout that was given from its default.
         let has_timeout = self.migration == Strategy::Auto && moves.timeout.is_some();

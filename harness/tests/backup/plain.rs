@@ -49,7 +49,7 @@ fn the_dumps_of_a_cluster_and_of_a_single_server_are_restored() -> io::Result<()
     fs::write(directory.path().join("7001/dump.rdb"), half(true))?;
     fs::write(directory.path().join("7002.gz"), gzipped(&half(false))?)?;
     let out = done(&["restore", &entry(&cluster), name(directory.path())])?;
-    says(&out, &["No manifest shows that the backup is whole with 2 files", "verified 400 keys"]);
+    says(&out, &["The backup has 2 files and no manifest", "verified 400 keys"]);
 
     cluster.nodes.iter().try_for_each(|node| node.ask("FLUSHALL").map(drop))?;
     let single = directory.path().join("single.rdb.gz");

@@ -6,9 +6,10 @@ use std::ops::ControlFlow;
 use slotproof::admin::reshard::{Access, Move, MoveStep, Operator};
 use slotproof::admin::resp::{Value, info_field};
 use slotproof::lab::cluster::{Node, Program};
+use slotproof::lab::tools::run;
 
 use super::{KEYS, REPLICA, SOURCE, Stage, TARGET, on_each_server, words};
-use crate::support::{done, redis_8, refused, says, valkey};
+use crate::support::{LIMIT, done, redis_8, refused, says, tool, valkey};
 
 /// Writes keys with this prefix and values of this length.
 fn fill(node: &Node, prefix: &str, keys: usize, bytes: usize) -> io::Result<()> {
@@ -55,8 +56,11 @@ fn a_batch_grows_beside_a_replica_and_stays_within_its_bytes() -> io::Result<()>
 #[ignore = "needs Valkey 9.1"]
 fn a_limit_on_the_rate_is_in_the_estimate_and_makes_batches_small() -> io::Result<()> {
     let stage = Stage::new(&valkey(), TARGET)?;
-    refused(&words(&stage.reshard("--max-rate 50 --migration atomic")), "--max-rate is one of the options");
-    says(&done(&words(&stage.reshard("--max-rate 20 --accept-crashes")))?, &["takes about 2 s"]);
+    refused(&words(&stage.reshard("--max-rate 50 --migration atomic")), "has no such limit");
+    says(
+        &done(&words(&stage.reshard("--max-rate 20 --pipeline 1000 --accept-crashes")))?,
+        &["takes about 2 s"],
+    );
     let calls = field(&stage.0.nodes[SOURCE], "commandstats", "cmdstat_migrate")?;
     // The plan has sent one of them, and each other one has the keys of a tenth of a second.
     assert!(calls.starts_with(&format!("calls={},", 1 + (KEYS + 1) / 2)), "{calls}");
@@ -91,7 +95,25 @@ fn a_full_cache_takes_a_slot_only_with_consent_and_keeps_the_other_checks() -> i
     target.ask("CONFIG SET min-replicas-to-write 1")?;
     refused(&words(&format!("{accepting} --stall-time 1s")), "min-replicas-to-write");
     target.ask("CONFIG SET min-replicas-to-write 0")?;
-    says(&done(&words(&accepting))?, &["except those that a target evicts", "The targets have evicted"]);
+    says(&done(&words(&accepting))?, &["except those that a full node evicts", "targets have evicted"]);
     assert_eq!(source.ask("DBSIZE")?, Value::Int(0));
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs Valkey 9.1"]
+fn evictions_at_a_full_source_are_in_the_verdict_and_are_counted() -> io::Result<()> {
+    let stage = Stage::new(&valkey(), TARGET)?;
+    let source = &stage.0.nodes[SOURCE];
+    fill(source, "{06S}more", 3000, 500)?;
+    let (mut operator, used) = (source.connect()?, field(source, "memory", "used_memory")?);
+    operator.ask(&["CONFIG", "SET", "maxmemory-policy", "allkeys-lru", "maxmemory", &used])?;
+    let planned = ["plan", "--crashes", "0", &stage.reshard("")].join(" ");
+    let mut out = run(&tool().to_string_lossy(), &words(&planned), "", LIMIT)?;
+    out.stdout = out.stdout.replace("\n    ", " ");
+    says(&out, &["is nearly full", "except those that a full node"]);
+    // Each batch of this size needs more buffers than the plan has freed.
+    let out = done(&words(&stage.reshard("--no-plan --pipeline 3000")))?;
+    says(&out, &["The sources and targets have evicted"]);
     Ok(())
 }

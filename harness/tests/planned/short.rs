@@ -47,7 +47,7 @@ fn the_condition_of_a_verdict_stands_below_it_also_with_sixteen_masters() -> io:
             "makes it (3 of 15; --verbose has all):",
             " and 15 other nodes loses keys. Add a replica to each",
             "16 of 16 masters have no replica",
-            "\n[WARNING] A restart may not keep the data",
+            "\n  - A restart may not keep the data",
         ],
     );
     says(&out, &["\nNot covered:\n  - a loss just before or after the command"]);
@@ -191,6 +191,7 @@ fn the_next_command_has_the_login_and_no_password() -> io::Result<()> {
     for login in [format!("redis://ops:secret@{entry}"), format!("{entry} --user ops -a secret")] {
         let out = short(&format!("plan {login} reshard --from all --to {} --no-plan", id(1)))?;
         says(&out, &[&format!("cluster reshard {entry} --slots 1 "), "--user ops", "-a PASSWORD"]);
+        says(&out, &["slotproof cluster add-node --user ops -a PASSWORD NEW_NODE"]);
         assert!(!out.text().contains("secret") && !next(&out).contains("--no-plan"), "{}", out.text());
     }
     Ok(())

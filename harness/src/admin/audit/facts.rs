@@ -121,7 +121,8 @@ impl Facts {
             // The connection is still open, so the node refused the request or gave an unexpected
             // answer.
             Err(e) if member.peer.is_connected() => {
-                self.refused.push(short(&e.to_string()));
+                self.refused
+                    .push(short(e.to_string().trim_start_matches(&format!("{}: ", member.address()))));
                 return Ok(());
             }
             Err(e) => return Err(e),

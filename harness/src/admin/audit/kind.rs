@@ -243,7 +243,7 @@ impl Kind {
                 "A node refused a request of this audit, so the report is not complete.",
                 &[],
                 &[],
-                "Allow the user of the audit the commands INFO, PING, DBSIZE, CLUSTER, CONFIG GET, MULTI and EXEC",
+                "Allow the user of the audit the commands INFO, PING, DBSIZE, CLUSTER, CONFIG GET, MULTI and EXEC, and SELECT for each database with keys",
             ),
             Self::ClusterDown => (
                 "cluster-down",

@@ -148,19 +148,19 @@ impl<'d> Contents<'d> {
 /// If a file seems to be missing, unless the operator has named the slots.
 fn completeness(shards: &[Shard], wanted: &SlotSet, used: &SlotSet, is_whole: bool) -> io::Result<String> {
     let files = counted(shards.len(), "file");
-    let gap = plain::find_gap(wanted, used).map(|(first, last)| {
-        format!("no file has a key of the slots {first}-{last}, so the dump of a master seems to be missing")
-    });
+    let gap = plain::find_gap(wanted, used)
+        .map(|(first, last)| format!("no file has a key of the slots {first}-{last}"));
     match gap {
-        Some(gap) if is_whole => {
-            Err(failed(format!("{gap}. Add it, or name the slots to restore with --ranges")))
-        }
+        Some(gap) if is_whole => Err(failed(format!(
+            "{gap}, so the dump of a master seems to be missing. Add it, or name the slots to restore with --ranges. \
+             If no dump is missing, add --ranges 0-16383"
+        ))),
         Some(gap) => Ok(format!("There is no manifest, and {gap}")),
         None if used.is_empty() && !is_whole => {
             Err(failed(format!("no file has a key of {}", ranges_text(wanted))))
         }
         None => Ok(format!(
-            "No manifest shows that the backup is whole with {files}. It has keys in {} of {} slots",
+            "The backup has {files} and no manifest, so it is not known to be whole. It has keys in {} of {} slots",
             used.len(),
             wanted.len()
         )),

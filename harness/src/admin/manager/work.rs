@@ -35,16 +35,19 @@ impl fmt::Display for Work<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let each_second = |done: u64| (done as f64 / self.elapsed.as_secs_f64().max(0.001)) as u64;
         let of = |all: Option<String>| all.map_or(String::new(), |all| format!(" of {all}"));
+        // A narrow terminal cuts the end off.
         f.write_str(self.doing)?;
-        if let Some(keys) = self.keys {
-            write!(f, ", {keys}{} keys", of(self.all_keys.map(|all| all.to_string())))?;
+        if let Some(left) = self.time_left() {
+            write!(f, ", {} left", duration(left))?;
         }
-        write!(f, ", {}{}", bytes(self.bytes), of(self.all_bytes.map(bytes)))?;
-        match self.keys.filter(|keys| *keys > 0) {
-            Some(keys) => write!(f, ", {} keys/s", each_second(keys)),
+        match self.keys {
+            Some(keys) => {
+                let all = of(self.all_keys.map(|all| all.to_string()));
+                write!(f, ", {} keys/s, {keys}{all} keys", each_second(keys))
+            }
             None => write!(f, ", {}/s", bytes(each_second(self.bytes))),
         }?;
-        self.time_left().map_or(Ok(()), |left| write!(f, ", {} left", duration(left)))
+        write!(f, ", {}{}", bytes(self.bytes), of(self.all_bytes.map(bytes)))
     }
 }
 
@@ -76,12 +79,12 @@ mod tests {
         let begun = Work { doing: "1 of 4 slots", elapsed: Duration::from_secs(100), ..Work::default() };
         assert_eq!(
             Work { bytes: 200_000, share: Some(0.0), ..begun }.to_string(),
-            "1 of 4 slots, 200 kB, 2 kB/s"
+            "1 of 4 slots, 2 kB/s, 200 kB"
         );
         let keys = Work { keys: Some(5000), all_keys: Some(20_000), share: Some(0.25), ..begun };
         assert_eq!(
             Work { bytes: 3_000_000_000, all_bytes: Some(12_000_000_000), ..keys }.to_string(),
-            "1 of 4 slots, 5000 of 20000 keys, 3000.0 MB of 12.0 GB, 50 keys/s, 5 min left"
+            "1 of 4 slots, 5 min left, 50 keys/s, 5000 of 20000 keys, 3000.0 MB of 12.0 GB"
         );
         assert_eq!(duration(Duration::from_secs(7261)), "2 h 2 min");
     }

@@ -45,6 +45,12 @@ impl Reading {
         })
     }
 
+    /// Whether the buffers of one busy client can make it evict keys.
+    pub(crate) fn is_full_cache(&self) -> bool {
+        const BUFFERS: u64 = 16 << 20;
+        self.has_keys_to_evict() && self.memory().is_some_and(|it| it.has_maxmemory && !it.fits(BUFFERS))
+    }
+
     /// Returns the number of keys that it has evicted since its start.
     pub(crate) fn evicted_keys(&self) -> Option<u64> {
         self.number("evicted_keys")

@@ -251,8 +251,8 @@ fn make(
     // The plan and the questions have taken time.
     jobs::none_under_way(survey)?;
     let gate = gate(survey, options);
-    let targets = BTreeSet::from_iter(plan.iter().map(|it| it.to).filter(|_| options.accept_evictions));
-    let evicted = count_evictions(survey, &targets);
+    let masters = BTreeSet::from_iter(plan.iter().flat_map(|it| [it.from, it.to]));
+    let evicted = count_evictions(survey, &masters);
     let console = &mut Tally::new(console, survey, plan, &checked);
     let ended = match atomic {
         Some(atomic) => Migration::new(console, survey, options.stall_time).behind(gate).run(
@@ -262,9 +262,11 @@ fn make(
         ),
         None => move_keys(console, survey, options, plan, checked, gate),
     };
-    if let keys @ 1.. = count_evictions(survey, &targets).saturating_sub(evicted) {
+    let now = count_evictions(survey, &evicted.keys().copied().collect());
+    let more = now.iter().map(|(id, keys)| keys.saturating_sub(evicted[id]));
+    if let keys @ 1.. = more.fold(0, u64::saturating_add) {
         console.say(format_args!(
-            "[WARNING] The targets have evicted {} meanwhile.",
+            "[WARNING] The sources and targets have evicted {} meanwhile.",
             counted(keys as usize, "key")
         ));
     }
@@ -272,10 +274,13 @@ fn make(
     Ok(format!("Moved {}. Next: slotproof audit {}", counted(plan.len(), "slot"), quote(&survey.entry)))
 }
 
-/// Returns how many keys these masters have evicted since their start, as far as they tell.
-fn count_evictions(survey: &mut Survey, masters: &BTreeSet<NodeId>) -> u64 {
-    let count = |id| survey.peer(id).and_then(Reading::of_info).ok()?.evicted_keys();
-    masters.iter().filter_map(count).fold(0, u64::saturating_add)
+/// Returns those of these masters that can evict keys, and how many each has evicted since its start.
+fn count_evictions(survey: &mut Survey, masters: &BTreeSet<NodeId>) -> BTreeMap<NodeId, u64> {
+    let count = |id: &NodeId| {
+        let reading = survey.peer(id).and_then(Reading::of_info).ok()?;
+        Some((*id, reading.evicted_keys().filter(|_| reading.evicts() == Some(true))?))
+    };
+    masters.iter().filter_map(count).collect()
 }
 
 /// Finishes interrupted moves, and returns the survey of a cluster without faults.

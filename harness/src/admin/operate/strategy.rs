@@ -62,6 +62,9 @@ impl MigrationOptions {
             ("--max-rate", self.max_rate.is_some()),
         ];
         match (self.strategy, of_migrate.iter().find(|(_, is_given)| *is_given)) {
+            (Strategy::Atomic, Some(("--max-rate", _))) => {
+                Err(failed("--max-rate limits a move key by key, and an atomic migration has no such limit"))
+            }
             (Strategy::Atomic, Some((option, _))) => Err(failed(format!(
                 "{option} is one of the options of MIGRATE, and an atomic migration sends none"
             ))),

@@ -329,7 +329,7 @@ impl Answer {
                 true => ", except what a master had not sent to its replica when it crashed",
                 false => "",
             };
-        let evicted = if notes.evicts { ", except those that a target evicts" } else { "" };
+        let evicted = if notes.evicts { ", except those that a full node evicts" } else { "" };
         let unless = match self.harmful_in_any_case().is_empty() && !loses_writes {
             true => "",
             false => ", unless the crashes would harm these keys without this change too",

@@ -58,7 +58,7 @@ pub struct Removable {
     pub risk: String,
     /// What to do about it, as a sentence without its full stop.
     pub remedy: String,
-    /// The commands for that, without the options of a login. Words in capitals such as `NEW_NODE` must be replaced.
+    /// The commands for that, without the options for TLS. Words in capitals such as `NEW_NODE` must be replaced.
     pub commands: Vec<String>,
 }
 
@@ -68,6 +68,8 @@ pub(super) struct Exposure {
     nodes: Vec<Exposed>,
     /// The masters of these shards. Without any, the change concerns all.
     shards: BTreeSet<NodeId>,
+    /// The options with which a command logs in, each with a space behind it.
+    login: String,
 }
 
 impl Files {
@@ -136,7 +138,8 @@ impl Exposure {
                 has_replica,
             }
         };
-        Self { nodes: cluster.nodes.iter().filter(may_run).map(exposed).collect(), shards: BTreeSet::new() }
+        let nodes = cluster.nodes.iter().filter(may_run).map(exposed).collect();
+        Self { nodes, shards: BTreeSet::new(), login: facts.login.clone() }
     }
 
     /// Leaves the shards of other masters out of what an operator should remove.
@@ -178,15 +181,19 @@ impl Exposure {
                 "After a promotion, a restart may not keep the data of {nodes}: no answer shows the files"
             )
         });
-        let unshown = nodes(Files::Unshown).map(|nodes| {
-            format!("A restart may not keep the data of {nodes}: `appendonly` or `appendfsync` is not shown")
-        });
+        // The first part of the answer names such nodes if the change concerns them.
+        let unshown =
+            nodes(Files::Unshown).filter(|_| self.with_files(Files::Unshown).is_none()).map(|nodes| {
+                format!(
+                    "A restart may not keep the data of {nodes}: `appendonly` or `appendfsync` is not shown"
+                )
+            });
         silent.into_iter().chain(unshown).filter(|_| self.is_in_doubt(faults)).collect()
     }
 
     /// Returns what an operator can remove. Only a risk of power failures depends on the faults.
     pub(super) fn removable(&self, entry: &str, faults: Faults) -> Vec<Removable> {
-        let call = |words: &str| format!("slotproof cluster call {} {words}", quote(entry));
+        let call = |words: &str| format!("slotproof cluster call {}{} {words}", self.login, quote(entry));
         let mut all = Vec::new();
         let mut add = |risk: String, remedy: &str, commands: Vec<String>| {
             all.push(Removable { risk, remedy: remedy.into(), commands });
@@ -216,17 +223,30 @@ impl Exposure {
                 vec![call("INFO persistence")],
             );
         }
+        if let Some(nodes) = self.with_files(Files::Unshown) {
+            add(
+                format!(
+                    "A restart may not keep the data of {nodes}: `appendonly` or `appendfsync` is not shown"
+                ),
+                "Read them as a user with +config|get",
+                vec![call("CONFIG GET 'append*'")],
+            );
+        }
         let is_alone = |n: &&Exposed| {
             n.master.is_none() && !n.has_replica && (n.has_slots || self.shards.contains(&n.id))
         };
         let alone = self.concerned().filter(is_alone);
         let join = |n: &Exposed| {
-            format!("slotproof cluster add-node NEW_NODE {0} --master-id {0}", quote(&n.address))
+            format!(
+                "slotproof cluster add-node {}NEW_NODE {1} --master-id {1}",
+                self.login,
+                quote(&n.address)
+            )
         };
         if let Some(nodes) = several(alone.clone()) {
             add(
                 format!("A permanent failure of {nodes} loses keys"),
-                "Add a replica to each",
+                if alone.clone().count() > 1 { "Add a replica to each" } else { "Add a replica" },
                 alone.map(join).collect(),
             );
         }

@@ -22,6 +22,7 @@ use super::{
     Answer, Evidence, Faults, Limits, Part, Way, doubts, handover, preflight, slots, study, unforwarded,
 };
 use crate::admin::manager::{Survey, jobs};
+use crate::admin::observe::Reading;
 use crate::admin::readiness;
 use crate::admin::reshard::{Checked, Move};
 
@@ -157,6 +158,14 @@ impl<'a> Moves<'a> {
             let warning =
                 |node| format!("{} can evict keys to make room, also moved ones", survey.called(node));
             self.notes.warnings.extend(evicting.iter().map(warning));
+        }
+        let sources = BTreeSet::from_iter(self.moves.iter().map(|it| it.from));
+        for source in sources.iter().filter(|id| facts.reading(id).is_some_and(Reading::is_full_cache)) {
+            self.notes.evicts = true;
+            self.notes.warnings.push(format!(
+                "{} is nearly full. It can evict keys for the buffers of each client, also of this plan and of the move",
+                survey.called(source)
+            ));
         }
         self.load = Some(Load {
             pairs: self.moves.chunk_by(|a, b| (a.from, a.to) == (b.from, b.to)).count(),

@@ -24,7 +24,7 @@ pub(super) struct Notes {
     pub(super) conditions: Vec<String>,
     /// Whether a replica may replace a master of a hand-over, which loses the writes that it lacks.
     pub(super) may_fail_over: bool,
-    /// Whether the operator has accepted that a target evicts keys, and one will.
+    /// Whether a source or a target can evict keys because of the move.
     pub(super) evicts: bool,
     pub(super) exposure: Exposure,
     pub(super) rules: BTreeSet<RulesUsed>,

@@ -63,6 +63,9 @@ impl Risks {
             if is_short && answer.change.len() > 1 { folded(self.added.clone()) } else { self.added.clone() };
         if added.is_empty() {
             added.push(match answer.complete {
+                true if answer.faults.crashes == 0 && answer.safe => {
+                    format!("no loss was found {}, but crashes were not tried", answer.faults.against())
+                }
                 true if answer.safe => format!("no loss was found {}", answer.faults.against()),
                 true => format!("no other loss was found {}", answer.faults.against()),
                 false => "not known, because the plan is incomplete".into(),

@@ -9,7 +9,7 @@ use slotproof_model::{Flags, NodeId, SlotSet};
 use super::server::Server;
 use super::settings::Settings;
 use crate::admin::manager::parallel::side_by_side;
-use crate::admin::manager::{Member, SavedViews, Seen, Survey};
+use crate::admin::manager::{Member, SavedViews, Seen, Survey, quote};
 use crate::admin::observe::{Policy, Reading};
 
 /// A node, according to itself.
@@ -60,11 +60,13 @@ pub(super) struct Facts {
     pub(super) policies: BTreeMap<NodeId, Policy>,
     /// The nodes that have not listed their jobs, with the reasons.
     pub(super) unlisted_jobs: BTreeMap<NodeId, String>,
+    /// The options of a command for the login with which the nodes were asked, without its password.
+    pub(super) login: String,
 }
 
 impl Facts {
     /// Adds the facts of further nodes.
-    pub(super) fn extend(&mut self, Self { readings, settings, policies, unlisted_jobs }: Self) {
+    pub(super) fn extend(&mut self, Self { readings, settings, policies, unlisted_jobs, .. }: Self) {
         self.readings.extend(readings);
         self.settings.extend(settings);
         self.policies.extend(policies);
@@ -170,7 +172,9 @@ impl Snapshot {
             let node = Node::read(&mut member);
             (member, node)
         });
-        let (mut nodes, mut facts) = (Vec::with_capacity(count), Facts::default());
+        let user = survey.access.user.as_ref().map(|user| format!("--user {} ", quote(user)));
+        let login = user.unwrap_or_default() + survey.access.password.as_ref().map_or("", |_| "-a PASSWORD ");
+        let (mut nodes, mut facts) = (Vec::with_capacity(count), Facts { login, ..Facts::default() });
         let read: Vec<_>;
         (survey.members, read) = answers.into_iter().flatten().unzip();
         for node in read {

@@ -164,7 +164,7 @@ impl Check<'_> {
             if !held.is_empty() {
                 self.answer.refuse(Lack::Data, target, format!(
                 "{name} holds {} of slots that it is to get: {}. After the move clients would find these old keys, also \
-                 those that they have deleted. First: slotproof plan {entry} fix",
+                 those that they have deleted. First: slotproof cluster fix {entry}",
                 counted(held.values().copied().fold(0, usize::saturating_add), "key"),
                 short(&ranges_text(&set_of(held.into_keys()))),
             ));

@@ -52,8 +52,8 @@ impl Peer {
     pub(crate) fn require_database(&mut self, database: u32, source: &str) -> io::Result<()> {
         self.in_database(database, |_| Ok(())).map_err(|e| match self.is_connected() {
             true => io::Error::other(format!(
-                "{source} has keys in database {database}, which another node of the move refuses ({e}). All nodes \
-                 of the target's shard need Valkey 9 with enough cluster-databases, and your user needs +select"
+                "{source} has keys in database {database}, which another node of the move refuses ({e}). Each slot can \
+                 get keys there, so all nodes of the target's shard need Valkey 9 with enough cluster-databases, and your user needs +select"
             )),
             false => e,
         })

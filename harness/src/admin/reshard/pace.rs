@@ -81,8 +81,8 @@ impl Operator {
     /// Returns the number of keys for the next MIGRATE.
     pub(super) fn batch(&self) -> usize {
         let allowed = self.max_rate.map_or(u32::MAX, NonZeroU32::get) / BATCHES_PER_SECOND;
-        let adapted = self.pace.keys().max(self.hurried_batch()).min(allowed as usize);
-        self.batch.unwrap_or(adapted).max(1)
+        let adapted = self.pace.keys().max(self.hurried_batch());
+        self.batch.unwrap_or(adapted).min(allowed as usize).max(1)
     }
 
     /// Returns how many of these keys the next batch of a guarded move has room for.
