@@ -130,7 +130,7 @@ fn agrees(kind: &str, steps: &str) -> io::Result<Cluster> {
         }
         let (saved, shown) =
             (of_text(&saved)?, live.iter().filter(|name| SHOWN.iter().any(|it| it.0 == **name)));
-        println!("{steps}: live {live:?}, saved {saved:?}");
+        eprintln!("{steps}: live {live:?}, saved {saved:?}");
         Ok(live.contains(kind) && saved.iter().eq(shown))
     })?;
     Ok(cluster)
