@@ -85,7 +85,7 @@ def reshard(programs: Programs) -> Blocks:
 
 
 def batches(programs: Programs) -> Blocks:
-    faults = "source-killed,target-killed,source-restarted,target-restarted"
+    faults = f"source-killed,target-killed,source-restarted,target-restarted,{STALL},target-replica-stalled"
     rounds = ["--mover", "tool", "--rounds", 96, "--clusters", 8, "--keys", 12_000, "--faults", faults]
     fixed, growing = (
         movers(programs, programs.valkey, *rounds, "--tool-args", f"--accept-crashes{more}")
