@@ -98,7 +98,7 @@ def batches(programs: Programs) -> Blocks:
 
 def losses(programs: Programs) -> Blocks:
     servers, rounds = peers(programs), ["--rounds", 200, "--clusters", 16]
-    moved = [movers(programs, it, *rounds) for it in servers]
+    moved = [movers(programs, it, *rounds, "--tool-args", "--accept-crashes --pipeline 10") for it in servers]
     # The control gets as many rounds as one fault has got.
     control = ["--rounds", moved[0][STALL]["rounds"].split(" / ")[0], "--clusters", 16, "--mover", "none"]
     unmoved = [movers(programs, it, *control, "--faults", STALL) for it in servers]
