@@ -460,7 +460,7 @@ fn no_failover_removes_no_crash_from_the_search() {
 fn the_headline_names_a_deleted_key_that_comes_back() {
     let answer = planned(&cluster(&masters(3), &[], "redis_7_0"), 10, By::Slotproof, ONE_CUT);
     let headline = answer.headline(&Notes::default());
-    assert!(answer.safe && headline.contains(Harm::KeyReturns.sentence()), "{headline}");
+    assert!(answer.safe && headline.contains(Harm::KeyReturns.noun()), "{headline}");
 }
 
 /// Nodes with the rules of Redis 7.0 refuse the command, so nothing is lost in their worlds.
