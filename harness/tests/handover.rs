@@ -90,9 +90,9 @@ fn a_plan_takes_the_hand_over_and_says_what_is_left_of_its_promise() -> io::Resu
         plan["migration"]["protocol"] == "handover" && plan["safe"] == true && plan["complete"] == true,
         "{plan}"
     );
-    for text in
-        ["so a decision needs both".into(), format!("{to} has no replica"), format!("and {to} has none")]
-    {
+    let replica = format!("add-node NEW_NODE {to} --master-id {to}");
+    assert!(plan["risks"]["removable"].to_string().contains(&replica), "{plan}");
+    for text in ["so a decision needs both".into(), format!("and {to} has none")] {
         assert!(plan["warnings"].to_string().contains(&text), "no {text:?} in {plan}");
     }
     let plain = cluster.nodes[2].address();

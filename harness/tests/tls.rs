@@ -162,7 +162,7 @@ fn an_error_says_what_the_connection_lacks() -> io::Result<()> {
         (format!("audit {at} {all}"), "NOAUTH"),
         (format!("audit rediss://s3cret@{at} {all}"), "WRONGPASS"),
         (format!("audit rediss://s3cret@{at}/1"), "a URL is not valid"),
-        (format!("audit {url} 1 {url}"), "error:"),
+        (format!("audit {url} 1 {url}"), "name one node"),
         (format!("cluster add-node {url} rediss://s3cret@{at}"), "the URLs have different logins"),
     ] {
         let out = tool_says(&line)?;
