@@ -4,6 +4,7 @@
 use std::io;
 
 use super::cluster::Cluster;
+use super::crashes::End;
 use super::laboratory::Laboratory;
 use super::tried::{Harm, Tried};
 use super::{Faults, Part, Remedy, Way};
@@ -28,6 +29,10 @@ pub(super) fn find(
         }
         let trials = part.trials(snapshot, faults, &other);
         let Some(trial) = trials.get(number) else { continue };
+        // The successor of a source gets a greater epoch than any earlier bump, and these worlds are the largest.
+        if other.bump_first && trial.crashes.contains(&("source", End::Death)) {
+            continue;
+        }
         let tried = laboratory.one(trial, laboratory.left() / 2)?;
         if tried.complete && tried.harm() < Harm::Unreachable {
             let against = match trial.spares_a_death {
