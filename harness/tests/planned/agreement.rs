@@ -232,7 +232,9 @@ fn all_outputs_agree_on_each_kind_of_verdict() -> io::Result<()> {
     let guessed = Case { coverage: None, ..Case::of(REDIS, "failover --crashes 0") }.agrees()?;
     assert_eq!(guessed["safe"], true);
     let moves = "reshard --from A --to B";
-    assert_eq!(Case { has_time: false, ..Case::of(VALKEY, moves) }.agrees()?["evidence"], "cut-off");
+    // With a crash, a master without a replica would be a loss that needs no search.
+    let hurried = Case { has_time: false, ..Case::of(VALKEY, &format!("{moves} --crashes 0")) };
+    assert_eq!(hurried.agrees()?["evidence"], "cut-off");
     assert_eq!(Case::of(OWN, moves).agrees()?["evidence"], "proved");
     Ok(())
 }
