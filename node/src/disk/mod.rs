@@ -10,11 +10,17 @@ mod watcher;
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
 use std::path::Path;
+use std::sync::{Once, OnceLock};
+
+use rustix::io::Errno;
 
 pub(crate) use file::File;
 use operation::Operation;
 use watcher::watched;
 pub(crate) use watcher::{boot_number, note_sent};
+
+/// The warning about the first directory that could not be synced.
+static UNSYNCED: OnceLock<String> = OnceLock::new();
 
 /// Whether an error means that there is no room for a write.
 pub(crate) fn is_full(error: &io::Error) -> bool {
@@ -25,7 +31,33 @@ pub(crate) fn is_full(error: &io::Error) -> bool {
 /// Makes the directory of a file durable: the names in it survive a power failure.
 pub(crate) fn sync_directory(file: &Path) -> io::Result<()> {
     let directory = file.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    File::open(directory)?.sync_all()
+    sync_names(directory)
+}
+
+/// Makes the names in a directory durable. It is no error if the file system has no fsync for
+/// directories, because nothing could be saved there otherwise.
+pub(crate) fn sync_names(directory: &Path) -> io::Result<()> {
+    match File::open(directory)?.sync_all() {
+        Err(e) if matches!(Errno::from_io_error(&e), Some(Errno::INVAL | Errno::BADF)) => {
+            UNSYNCED.get_or_init(|| {
+                format!(
+                    "The file system of {} has no fsync for directories: {e}. I go on without it, so a power \
+                     failure may lose new files or bring old ones back",
+                    std::path::absolute(directory).as_deref().unwrap_or(directory).display()
+                )
+            });
+            Ok(())
+        }
+        synced => synced,
+    }
+}
+
+/// Calls `warn` once in the life of the process, after [`sync_names`] has had no effect in any thread.
+pub(crate) fn report_unsynced(warn: impl FnOnce(&str)) {
+    static REPORTED: Once = Once::new();
+    if let Some(text) = UNSYNCED.get() {
+        REPORTED.call_once(|| warn(text));
+    }
 }
 
 /// Replaces a file as a whole, so that it is never seen half written. The new content is on disk

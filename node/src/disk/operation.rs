@@ -1,7 +1,7 @@
 //! What a node tells the test that watches its disk. The tests include this file by its path.
 //!
 //! Each operation has a connection of its own. The node sends the length of a [`Request`] in 8 bytes,
-//! and the request. The test answers 1 to allow it, or 0 to let it fail. If it is allowed, the node
+//! and the request. The test answers 1 to allow it, 0 for EIO, or 2 for EINVAL. If it is allowed, the node
 //! sends 1 after its success.
 
 use std::path::PathBuf;

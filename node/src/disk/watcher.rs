@@ -31,18 +31,19 @@ pub(super) fn watched<T>(
 ) -> io::Result<T> {
     match ask(describe) {
         None => run(),
-        Some((mut test, true)) => run().inspect(|_| drop(test.write_all(&[1]))),
-        Some((_, false)) => Err(rustix::io::Errno::IO.into()),
+        Some((mut test, 1)) => run().inspect(|_| drop(test.write_all(&[1]))),
+        Some((_, 2)) => Err(rustix::io::Errno::INVAL.into()),
+        Some(_) => Err(rustix::io::Errno::IO.into()),
     }
 }
 
-/// Returns the connection to the test, and whether that allows the operation.
-fn ask(describe: &dyn Fn() -> Operation) -> Option<(UnixStream, bool)> {
+/// Returns the connection to the test, and its answer.
+fn ask(describe: &dyn Fn() -> Operation) -> Option<(UnixStream, u8)> {
     let mut test = UnixStream::connect(SOCKET.as_ref()?).ok()?;
     let (process, dir) = (std::process::id(), std::env::current_dir().ok()?);
     let request = postcard::to_stdvec(&Request { process, dir, operation: describe() }).ok()?;
     test.write_all(&[&(request.len() as u64).to_le_bytes()[..], &request].concat()).ok()?;
     let mut answer = [0];
     test.read_exact(&mut answer).ok()?;
-    Some((test, answer == [1]))
+    Some((test, answer[0]))
 }

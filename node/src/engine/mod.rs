@@ -775,6 +775,7 @@ impl Server<'_> {
         self.control.sockets.drop_idle();
         self.control.freed.return_to_system();
         self.aof_cron();
+        crate::disk::report_unsynced(|text| self.control.log.warning(text));
         self.replication_cron();
     }
 }

@@ -31,6 +31,8 @@ pub(crate) enum Fault {
     Kill(usize),
     /// A seeded fault: no fsync is done for the files or directories with this text in their name.
     NoFsync(&'static str),
+    /// The fsync of each path that this function accepts gives EINVAL.
+    InvalidFsync(fn(&Path) -> bool),
 }
 
 #[derive(Default)]
@@ -170,6 +172,7 @@ fn serve(mut node: UnixStream, record: &Mutex<Record>) -> Option<()> {
             kill_process(Pid::from_raw(process as i32)?, Signal::KILL).expect("a signal");
             let _ = node.read_exact(&mut [0]);
         }
+        (Fault::InvalidFsync(strikes), _) if is_fsync && strikes(&path) => return node.write_all(&[2]).ok(),
         (Fault::Error(at), Operation::Sync(inode)) if number == Some(at) => disk.forget(inode),
         (Fault::Error(nth), Operation::Write { inode, at, mut bytes }) if number == Some(nth) => {
             bytes.truncate(bytes.len() / 2);

@@ -87,7 +87,7 @@ impl Directory {
     pub fn create(&self) -> Result<(), String> {
         let created = match disk::create_dir(&self.path) {
             // Otherwise the directory could be lost in a power failure.
-            Ok(()) => self.path.parent().map_or(Ok(()), |parent| File::open(parent)?.sync_all()),
+            Ok(()) => self.path.parent().map_or(Ok(()), disk::sync_names),
             Err(e) if e.kind() == io::ErrorKind::AlreadyExists => match self.path.is_dir() {
                 true => Ok(()),
                 false => Err(io::Error::from(io::ErrorKind::NotADirectory)),
@@ -170,7 +170,7 @@ impl Directory {
 
     /// Makes the names of the files in the directory durable.
     fn sync(&self) -> io::Result<()> {
-        File::open(&self.path)?.sync_all()
+        disk::sync_names(&self.path)
     }
 
     /// Opens a file for requests. With `is_new`, an existing file is emptied.
