@@ -82,6 +82,55 @@ fn an_append_only_directory_that_was_not_loaded_is_kept() {
 }
 
 #[test]
+fn append_only_files_that_the_loaded_snapshot_has_outdated_are_replaced() {
+    const ON: &str = "CONFIG SET appendonly yes";
+    for options in ["", "--cluster-enabled yes"] {
+        let folder = Folder::empty();
+        // One server in between saves without using the append-only files.
+        for request in [ON, ON, "PING", "BGREWRITEAOF", ON] {
+            let mut server = folder.start(options);
+            rewrite(&server, request);
+            play(&server, "FLUSHDB -> +OK");
+            let mut client = server.client();
+            client.send(&[b"SHUTDOWN", b"SAVE"]);
+            assert!(client.is_closed() && server.child.wait().expect("it ends").success());
+            assert_eq!(kept(&folder), [""; 0], "{options} {request}");
+        }
+    }
+}
+
+#[test]
+fn append_only_files_with_a_write_that_the_loaded_snapshot_lacks_are_kept() {
+    for (script, restored) in
+        [("SAVE -> +OK\nSET late 1 -> +OK", None), ("SET late 1 -> +OK\nSAVE -> +OK", Some(backup()))]
+    {
+        let folder = Folder::empty();
+        play(&folder.start(AOF), script);
+        restored.inspect(|backup| folder.write("dump.rdb", backup));
+        // A later snapshot lacks the write too.
+        play(&folder.start(""), "EXISTS late -> :0\nSAVE -> +OK");
+        rewrite(&folder.start(""), "CONFIG SET appendonly yes");
+        play(&folder.start("--appendonly yes --appenddirname appendonlydir.kept-1"), "EXISTS late -> :1");
+    }
+}
+
+#[test]
+fn info_shows_the_kept_bytes() {
+    let folder = Folder::empty();
+    for name in ["appendonlydir.kept-1/a", "appendonlydir.kept-1/b", "dump.rdb.superseded-4", "other-1"] {
+        folder.write(name, [0; 100]);
+    }
+    let server = folder.start("");
+    let bytes = || info(&mut server.client(), "kept_files_bytes");
+    assert_eq!(bytes(), 300);
+    folder.write("dump.rdb", "data");
+    play(&server, "SAVE -> +OK");
+    assert_eq!(bytes(), 304);
+    std::fs::remove_dir_all(folder.path("appendonlydir.kept-1")).expect("removed");
+    assert_eq!(bytes(), 104);
+}
+
+#[test]
 fn append_only_files_without_a_manifest_are_kept() {
     let (folder, name) = (Folder::empty(), "appendonly.aof.1.incr.aof");
     play(&folder.start(AOF), "SET backup 1 -> +OK");

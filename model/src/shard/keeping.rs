@@ -31,6 +31,8 @@ pub enum Content {
     Dropped,
     /// A master has loaded its keys, and takes the later data of its replica.
     Superseded,
+    /// The node has loaded a snapshot that it began after the last write to the file, while that was in use.
+    Outdated,
 }
 
 /// What happens to a file that loses its name. If several apply, the greatest one counts.
@@ -48,7 +50,7 @@ pub enum Fate {
 /// Decides about a file. Without a `source`, an operator has put it in place.
 pub fn fate(source: Option<Source>, content: Content) -> Fate {
     match (source, content) {
-        (Some(_), Content::InUse) | (Some(Source::Logged), Content::Hidden) => Fate::Replace,
+        (Some(_), Content::InUse | Content::Outdated) | (Some(Source::Logged), Content::Hidden) => Fate::Replace,
         // The cluster has gone on from these files.
         (Some(Source::Written | Source::Logged), Content::Dropped) => Fate::Replace,
         // Each crash can leave such a file, but an operator may also have wanted to go back to it.
@@ -72,6 +74,7 @@ mod tests {
             (Content::Old, [Keep; 4]),
             (Content::Dropped, [Keep, Keep, Replace, Replace]),
             (Content::Superseded, [Keep, Keep, KeepLatest, KeepLatest]),
+            (Content::Outdated, [Keep, Replace, Replace, Replace]),
         ] {
             assert_eq!(sources.map(|source| fate(source, content)), fates, "{content:?}");
         }

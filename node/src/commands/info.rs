@@ -244,6 +244,7 @@ fn persistence_section(call: &Call<'_>, out: &mut String) {
             "aof_delayed_fsync": aof.stats.delayed_fsyncs,
         );
     }
+    lines!(out, "kept_files_bytes": call.control.kept_bytes());
     if let Some(loading) = loading {
         loading_fields(loading, out);
     }

@@ -310,7 +310,7 @@ impl Server<'_> {
         self.control.saves.last_number += 1;
         let number = self.control.saves.last_number;
         let locked = self.control.lock_snapshot(&replacement.path).map_err(std::io::Error::other);
-        let installer = self.control.installer();
+        let installer = self.control.snapshot_installer();
         let installer = if other_name.is_some() { installer.for_keeping() } else { installer };
         let rename = move |new: &Path, path: &Path| installer.rename(new, path);
         let writer =
@@ -553,7 +553,9 @@ impl Server<'_> {
         let path = self.control.config.text(key::DBFILENAME).into_owned();
         let locked = self.control.lock_snapshot(Path::new(&path)).map_err(std::io::Error::other);
         let renamed = match self.control.saves.turn.try_lock() {
-            Ok(_turn) => locked.and_then(|()| self.control.installer().rename(file, Path::new(&path))),
+            Ok(_turn) => {
+                locked.and_then(|()| self.control.snapshot_installer().rename(file, Path::new(&path)))
+            }
             Err(_) => Err(std::io::ErrorKind::ResourceBusy.into()),
         };
         self.control.log_kept_files();

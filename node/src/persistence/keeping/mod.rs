@@ -6,6 +6,7 @@
 mod names;
 mod register;
 
+use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -31,6 +32,8 @@ pub(crate) struct Keeper {
     had_keys: bool,
     /// A restored backup whose keys this master does not serve.
     unused: Option<Known>,
+    /// The files and directories that were kept before the start or since. Some may be gone.
+    kept_names: BTreeSet<PathBuf>,
 }
 
 /// What the threads that write files use too.
@@ -58,6 +61,7 @@ pub(super) struct Installer {
     state: Arc<Mutex<State>>,
     /// Absent if the new file is never to be replaced.
     source: Option<Source>,
+    covers: Option<Stamp>,
     stores: bool,
 }
 
@@ -89,7 +93,7 @@ impl Installer {
     pub(super) fn note(&self, path: &Path) -> Option<disk::File> {
         let (stamp, source, register) = (Stamp::of(path)?, self.source?, &mut lock(&self.state).register);
         let fate = fate(Some(source), Content::InUse);
-        register.note(Known { path: path.to_owned(), stamp, source, fate });
+        register.note(Known { path: path.to_owned(), stamp, source, fate, covers: self.covers });
         self.stores.then(|| register.store().ok())?
     }
 }
@@ -100,8 +104,37 @@ impl Control {
         Installer {
             state: Arc::clone(&self.saves.keeper.shared),
             source: Some(source),
+            covers: None,
             stores: self.stores_register(),
         }
+    }
+
+    /// Returns the installer of a snapshot that begins now. It tells the next start which append-only
+    /// files are outdated. A later write changes their stamp, so that they are kept.
+    pub(super) fn snapshot_installer(&self) -> Installer {
+        let (directory, manifest) = self.log_on_disk();
+        let covers = Stamp::of_log(&directory, &manifest)
+            .filter(|_| self.fate_of_log(&directory, &manifest) == Fate::Replace);
+        Installer { covers, stores: self.stores_register() || covers.is_some(), ..self.installer() }
+    }
+
+    /// Returns the append-only files that a start would find, whether or not they are in use.
+    fn log_on_disk(&self) -> (Directory, Manifest) {
+        let directory =
+            Directory::new(self.config.bytes(key::APPENDDIRNAME), self.config.bytes(key::APPENDFILENAME));
+        let manifest = directory.read_manifest().unwrap_or_default();
+        (directory, manifest)
+    }
+
+    /// Returns what happens to the append-only files when a rewrite replaces them.
+    fn fate_of_log(&self, directory: &Directory, manifest: &Manifest) -> Fate {
+        let keeper = &self.saves.keeper;
+        if let Some(Known { source, covers: Some(log), .. }) = keeper.loaded
+            && Stamp::of_log(directory, manifest) == Some(log)
+        {
+            return fate(Some(source), Content::Outdated);
+        }
+        directory.first_file(manifest).map_or(Fate::Replace, |path| lock(&keeper.shared).register.fate(&path))
     }
 
     /// Whether the next start has to know who has written the files.
@@ -126,7 +159,10 @@ impl Control {
         let source = lock(&self.saves.keeper.shared).register.source(stamp);
         let source = if self.stores_register() { source } else { Some(Source::Written) };
         let fate = fate(source, Content::InUse);
-        Some((Known { path, stamp, source: source.unwrap_or(Source::Found), fate }, source.is_none()))
+        Some((
+            Known { path, stamp, source: source.unwrap_or(Source::Found), fate, covers: None },
+            source.is_none(),
+        ))
     }
 
     /// Looks at all data files at the start, before any is written. `log` is present if the server has
@@ -134,6 +170,7 @@ impl Control {
     pub(super) fn survey_files(&mut self, log: Option<(&Directory, &Manifest)>) -> Result<(), String> {
         let (place, name) = (std::env::current_dir().unwrap_or_default(), self.config.text(key::DBFILENAME));
         lock(&self.saves.keeper.shared).register = Register::read(place.join(format!("{name}.own")))?;
+        self.saves.keeper.kept_names = names::kept_in(&place).collect();
         let mut loaded = self.look_at(place.join(&*name));
         if let Some((directory, manifest)) = log {
             let first = directory.first_file(manifest).and_then(|path| self.look_at(path));
@@ -146,6 +183,11 @@ impl Control {
             if loaded.as_ref().is_none_or(|(file, _)| file.source == Source::Found) {
                 self.keep_unlisted(directory, manifest)?;
             }
+        } else if let Some((snapshot, _)) = &mut loaded {
+            let (directory, manifest) = self.log_on_disk();
+            let register = &lock(&self.saves.keeper.shared).register;
+            snapshot.covers =
+                Stamp::of_log(&directory, &manifest).filter(|log| register.covers(snapshot.stamp, *log));
         }
         if let Some((file, is_backup)) = loaded {
             self.note_file(file.clone());
@@ -180,6 +222,7 @@ impl Control {
             files.iter().try_for_each(disk::remove_file).map_err(failed)?;
             let text = "I have not loaded the append-only files that no manifest names. I keep them in";
             self.log.warning(&format!("{text} {}", kept.display()));
+            self.count_as_kept(&kept);
         }
         Ok(())
     }
@@ -189,12 +232,12 @@ impl Control {
         // An operator may have replaced the manifest since it was read.
         let manifest = directory.read_manifest().unwrap_or_default();
         let Some(path) = directory.first_file(&manifest) else { return Ok(()) };
-        let fate = lock(&self.saves.keeper.shared).register.fate(&path);
+        let fate = self.fate_of_log(directory, &manifest);
         let Some(stamp) = Stamp::of(&path).filter(|_| fate != Fate::Replace) else { return Ok(()) };
         let kept = directory.files().and_then(|files| names::keep_files(directory.path(), &files, fate));
         let kept = kept.map_err(|e| not_kept(directory.path(), &e))?;
         let source = if fate == Fate::Keep { Source::Found } else { Source::Logged };
-        self.note_file(Known { path, stamp, source, fate: Fate::Replace });
+        self.note_file(Known { path, stamp, source, fate: Fate::Replace, covers: None });
         self.note_kept(directory.path(), &kept, fate);
         Ok(())
     }
@@ -212,7 +255,19 @@ impl Control {
         kept.iter().for_each(|(old, new, fate)| self.note_kept(old, new, *fate));
     }
 
+    /// Returns the size of the kept files that are still there. Without any, it does not touch the disk.
+    pub(crate) fn kept_bytes(&self) -> u64 {
+        self.saves.keeper.kept_names.iter().map(|name| names::bytes_of(name)).fold(0, u64::saturating_add)
+    }
+
+    fn count_as_kept(&mut self, name: &Path) {
+        let names = &mut self.saves.keeper.kept_names;
+        names.retain(|it| it.exists());
+        names.insert(name.to_owned());
+    }
+
     fn note_kept(&mut self, old: &Path, new: &Path, fate: Fate) {
+        self.count_as_kept(new);
         let advice = match fate {
             Fate::KeepLatest => {
                 format!("Rename that if you need it: only the latest {LATEST_FILES} of these stay")

@@ -93,6 +93,24 @@ fn split_number(path: &Path) -> Option<(&[u8], u32)> {
     (number.to_string().as_bytes() == digits).then_some((start, number))
 }
 
+fn entries(directory: &Path) -> impl Iterator<Item = PathBuf> {
+    fs::read_dir(directory).into_iter().flatten().map_while(Result::ok).map(|entry| entry.path())
+}
+
+/// Returns the kept files and directories in a directory.
+pub(super) fn kept_in(directory: &Path) -> impl Iterator<Item = PathBuf> {
+    let has_label = |start: &[u8]| [KEPT, SUPERSEDED].iter().any(|label| start.ends_with(label.as_bytes()));
+    entries(directory).filter(move |path| split_number(path).is_some_and(|(start, _)| has_label(start)))
+}
+
+/// Returns the size of a kept file, or of the files in a kept directory.
+pub(super) fn bytes_of(kept: &Path) -> u64 {
+    let of_file =
+        |path: &Path| fs::symlink_metadata(path).ok().filter(fs::Metadata::is_file).map(|it| it.len());
+    of_file(kept)
+        .unwrap_or_else(|| entries(kept).filter_map(|path| of_file(&path)).fold(0, u64::saturating_add))
+}
+
 /// Whether two names are hard links of one file.
 fn is_one_file(a: &Path, b: &Path) -> bool {
     let [a, b] = [a, b].map(|path| fs::symlink_metadata(path).ok().map(|it| (it.dev(), it.ino())));
@@ -129,7 +147,7 @@ pub(super) fn keep_files(directory: &Path, files: &[PathBuf], fate: Fate) -> io:
     Series::read(directory, fate)?.add(has_all, |kept| {
         disk::create_dir(kept)?;
         let linked = files.iter().try_for_each(|file| link(file, &within(kept, file)));
-        linked.and_then(|()| File::open(kept)?.sync_all()).inspect_err(|_| drop(disk::remove_dir_all(kept)))
+        linked.and_then(|()| disk::sync_names(kept)).inspect_err(|_| drop(disk::remove_dir_all(kept)))
     })
 }
 

@@ -1,14 +1,15 @@
 //! Which data files a server may replace, and which of them it has written itself. The second part is
 //! stored, so that the next start can tell a file that an operator has put in place.
 
-use std::fs;
 use std::io::{self, Read};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::{fmt, fs};
 
 use slotproof_model::shard::keeping::{Content, Fate, Source, fate};
 
 use crate::disk::{self, File};
+use crate::persistence::aof::{Directory, Manifest};
 use crate::persistence::version;
 
 /// The greatest number of files that are remembered. A forgotten file is kept.
@@ -25,6 +26,24 @@ impl Stamp {
         let about = fs::symlink_metadata(path).ok().filter(fs::Metadata::is_file)?;
         Some(Self(about.len(), about.mtime(), about.mtime_nsec()))
     }
+
+    /// Returns one stamp for all append-only files of a manifest: their total size, and the latest time.
+    pub(super) fn of_log(directory: &Directory, manifest: &Manifest) -> Option<Self> {
+        let mut stamps = manifest.parts().map(|part| Self::of(&directory.path_of(&part.name)));
+        let first = stamps.next()??;
+        stamps.try_fold(first, |all, next| {
+            let next = next?;
+            let (seconds, nanos) = (all.1, all.2).max((next.1, next.2));
+            Some(Self(all.0.saturating_add(next.0), seconds, nanos))
+        })
+    }
+}
+
+impl fmt::Display for Stamp {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self(bytes, seconds, nanos) = self;
+        write!(f, "{bytes} {seconds}.{nanos:09}")
+    }
 }
 
 /// Whether a name is that of a regular file that is not empty.
@@ -33,13 +52,18 @@ pub(super) fn has_content(path: &Path) -> bool {
 }
 
 /// Returns the line of a file in the stored part.
-fn line(source: Source, Stamp(bytes, seconds, nanos): Stamp) -> String {
+fn line(source: Source, stamp: Stamp) -> String {
     let name = match source {
         Source::Written => "written",
         Source::Logged => "logged",
         _ => "found",
     };
-    format!("{name} {bytes} {seconds}.{nanos:09}\n")
+    format!("{name} {stamp}\n")
+}
+
+/// Returns the line which says that a snapshot has all writes of the append-only files.
+fn covering_line(snapshot: Stamp, log: Stamp) -> String {
+    format!("covers {snapshot} {log}\n")
 }
 
 /// A data file. The first file of an append-only directory stands for all files there.
@@ -49,6 +73,8 @@ pub(super) struct Known {
     pub(super) stamp: Stamp,
     pub(super) source: Source,
     pub(super) fate: Fate,
+    /// The append-only files that this snapshot has made outdated.
+    pub(super) covers: Option<Stamp>,
 }
 
 impl Known {
@@ -92,6 +118,11 @@ impl Register {
             .find(|it| earlier.contains(&line(*it, stamp)))
     }
 
+    /// Whether an earlier process has written this snapshot after all writes of these append-only files.
+    pub(super) fn covers(&self, snapshot: Stamp, log: Stamp) -> bool {
+        self.earlier.as_ref().is_some_and(|earlier| earlier.contains(&covering_line(snapshot, log)))
+    }
+
     /// Adds a file, or changes what is known of it.
     pub(super) fn note(&mut self, file: Known) {
         self.files.retain(|it| (&it.path, it.stamp) != (&file.path, file.stamp) && it.is_there());
@@ -108,7 +139,8 @@ impl Register {
 
     /// Writes the stored part, and returns its file. It is written in place, which works on a full disk.
     pub(super) fn store(&self) -> io::Result<File> {
-        let lines: String = self.files.iter().map(|it| line(it.source, it.stamp)).collect();
+        let covering = self.files.iter().filter_map(|it| Some(covering_line(it.stamp, it.covers?)));
+        let lines: String = covering.chain(self.files.iter().map(|it| line(it.source, it.stamp))).collect();
         let text = format!("{}\n{lines}", version::line());
         disk::overwrite(&self.path, text.as_bytes())
     }
