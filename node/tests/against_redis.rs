@@ -41,7 +41,7 @@ const STRINGS: &str = "
     BITCOUNT bits 5 30 BIT
     BITCOUNT bits 5 30 FOO
     BITCOUNT bits 5
-    BITCOUNT missing a b
+    BITCOUNT missing 1
     BITPOS bits 1
     BITPOS bits 0 2
     BITPOS bits 1 7 15 BIT
@@ -266,8 +266,8 @@ const SERVER: &str = "
     COMMAND INFO nosuch
     COMMAND INFO get mget config|get rename bitop copy spublish watch
     COMMAND GETKEYS mset a 1 b 2
-    COMMAND GETKEYS ping
-    COMMAND GETKEYS get
+    COMMAND GETKEYS ping x
+    COMMAND GETKEYS get a b
     COMMAND GETKEYS nosuch x
     COMMAND GETKEYS publish c m
     COMMAND GETKEYSANDFLAGS rename a b

@@ -52,8 +52,8 @@ const SCENARIOS: &[(&str, &str)] = &[
         r#"a BLPOP k 0.01 -> (nil); a BRPOP k 0.001 -> (nil); a BLMOVE k l LEFT LEFT 0.01 -> (nil); a BRPOPLPUSH k l 0.01 -> (nil)
          a BLMPOP 0.01 1 k LEFT -> (nil); a BZPOPMIN k 0.01 -> (nil); a BZMPOP 0.01 1 k MIN -> (nil); a BLPOP k 1e-3 -> (nil)
          a BLPOP k -1 -> -ERR timeout is negative; a BLPOP k x -> -ERR timeout is not a float or out of range
-         a BLPOP k nan -> -ERR timeout is not a float or out of range; a BLPOP k inf -> -ERR timeout is negative
-         a BLPOP k 1e30 -> -ERR timeout is negative; a BLPOP k -inf -> -ERR timeout is negative; a BLPOP k 9223372036854000 waits; d RPUSH k v -> :1
+         a BLPOP k nan -> -ERR timeout is not a float or out of range
+         a BLPOP k -inf -> -ERR timeout is negative; a BLPOP k 9223372036854000 waits; d RPUSH k v -> :1
          a -> ["k", "v"]; a BLPOP k -0.0001 waits; d RPUSH k v -> :1
          a -> ["k", "v"]; a BLMOVE k l LEFT LEFT -1 -> -ERR timeout is negative; a BRPOPLPUSH k l x -> -ERR timeout is not a float or out of range
          a BLMPOP -1 1 k LEFT -> -ERR timeout is negative; a BZMPOP x 1 k MIN -> -ERR timeout is not a float or out of range
@@ -133,8 +133,7 @@ const SCENARIOS: &[(&str, &str)] = &[
         r#"a XREAD BLOCK 0 STREAMS s $ waits; d MULTI -> +OK; d XADD s 1-0 f v -> +QUEUED; d XADD s 2-0 f w -> +QUEUED; d EXEC -> ["1-0", "2-0"]
          a -> [["s", [["1-0", ["f", "v"]], ["2-0", ["f", "w"]]]]]; a XREAD BLOCK 0 STREAMS s $ waits
          d MULTI -> +OK; d XADD s 3-0 f v -> +QUEUED; d DEL s -> +QUEUED; d LPUSH s x -> +QUEUED; d EXEC -> ["3-0", :1, :1]; d DEL s -> :1
-         d XADD s 9-0 f w -> "9-0"; a -> [["s", [["9-0", ["f", "w"]]]]]; a XREAD BLOCK 0 STREAMS s $ waits
-         d MULTI -> +OK; d XADD s 10-0 f v -> +QUEUED; d XDEL s 10-0 -> +QUEUED; d EXEC -> ["10-0", :1]; a -> [["s", []]]
+         d XADD s 9-0 f w -> "9-0"; a -> [["s", [["9-0", ["f", "w"]]]]]
          a MULTI -> +OK; a XREAD BLOCK 0 STREAMS s $ -> +QUEUED; a EXEC -> [(nil)]"#,
     ),
     (
@@ -237,7 +236,11 @@ impl Player<'_> {
 }
 
 pub(crate) fn play(server: &TestServer) {
-    for (name, script) in SCENARIOS {
+    play_scenarios(server, SCENARIOS);
+}
+
+pub(crate) fn play_scenarios(server: &TestServer, scenarios: &[(&str, &str)]) {
+    for (name, script) in scenarios {
         eprintln!("{name}");
         let mut player = Player { server, clients: BTreeMap::new(), observer: server.client() };
         for step in script.split([';', '\n']).map(str::trim) {

@@ -1,6 +1,7 @@
 //! Compares COMMAND INFO and COMMAND DOCS with the installed redis-server. Both must agree on every
 //! command of the node, except for descriptions in prose.
 
+use crate::corrections::LaterServers;
 use crate::support::{TestClient, TestServer, Value};
 
 /// Fields with prose. Slotproof has its own summaries.
@@ -19,8 +20,20 @@ const NEWER: [&str; 9] = [
     "waitaof",
 ];
 
+/// The items of COMMAND INFO that come from later servers: arity, flags, tips and keys.
+const CORRECTED: [(usize, &str); 4] = [
+    (1, "zrank zrevrank command|getkeys command|getkeysandflags"),
+    (2, "blmove blpop brpop brpoplpush bzpopmax bzpopmin wait"),
+    (
+        7,
+        "acl|deluser acl|save acl|setuser client|setname config|resetstat config|rewrite latency|reset \
+         msetnx randomkey scan",
+    ),
+    (8, "sinterstore"),
+];
+
 #[test]
-#[ignore = "needs redis-server"]
+#[ignore = "needs redis-server, Redis 8.8 in SLOTPROOF_REDIS8 and Valkey 9.1 in SLOTPROOF_VALKEY"]
 fn commands_are_described_as_redis_describes_them() {
     let options = ["--enable-debug-command", "yes"];
     let (ours, theirs) = (TestServer::start(&options), TestServer::start_redis(&options));
@@ -30,6 +43,7 @@ fn commands_are_described_as_redis_describes_them() {
     }
     let Value::List(names) = ask(&mut ours, "COMMAND LIST") else { panic!("a list") };
     assert!(names.len() > 200);
+    let mut later = LaterServers::start("");
     let mut wrong = Vec::new();
     for name in &names {
         let Value::Text(name) = name else { panic!("a name: {name:?}") };
@@ -39,11 +53,10 @@ fn commands_are_described_as_redis_describes_them() {
         for what in ["INFO", "DOCS"] {
             let request = format!("COMMAND {what} {name}");
             let (mine, mut redis) = (facts(ask(&mut ours, &request)), facts(ask(&mut theirs, &request)));
-            // WITHSCORE has changed the arity of these two.
-            if let ("zrank" | "zrevrank", Value::List(all)) = (name.as_str(), &mut redis)
-                && let Value::List(info) = &mut all[0]
-            {
-                info[1] = Value::Text(":-3".into());
+            let corrected = CORRECTED.iter().find(|(_, names)| names.split(' ').any(|it| it == name));
+            if let Some(&(at, _)) = corrected.filter(|_| what == "INFO") {
+                let agreed = later.agreed(|client| item(&mut facts(ask(client, &request)), at).clone());
+                *item(&mut redis, at) = agreed.unwrap_or_else(|| panic!("later servers differ in {name}"));
             }
             if mine != redis {
                 wrong.push(format!("{request}\n  {mine:?}\n  {redis:?}"));
@@ -51,6 +64,13 @@ fn commands_are_described_as_redis_describes_them() {
         }
     }
     assert!(wrong.is_empty(), "{} differ:\n{}", wrong.len(), wrong.join("\n"));
+}
+
+/// Returns an item of the reply to COMMAND INFO for one command.
+fn item(reply: &mut Value, at: usize) -> &mut Value {
+    let Value::List(all) = reply else { panic!("a list") };
+    let Value::List(items) = &mut all[0] else { panic!("a command") };
+    &mut items[at]
 }
 
 fn ask(client: &mut TestClient, request: &str) -> Value {

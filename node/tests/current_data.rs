@@ -21,11 +21,11 @@ pub(crate) fn is_new_command(name: &str) -> bool {
     COMMANDS.split_whitespace().any(|new| new == name)
 }
 
-const REDIS: &str = "SLOTPROOF_REDIS8";
-const VALKEY: &str = "SLOTPROOF_VALKEY";
+pub(crate) const REDIS: &str = "SLOTPROOF_REDIS8";
+pub(crate) const VALKEY: &str = "SLOTPROOF_VALKEY";
 
 /// Starts the server that a variable of the environment names.
-fn start_peer(variable: &str, folder: &Folder, options: &str) -> TestServer {
+pub(crate) fn start_peer(variable: &str, folder: &Folder, options: &str) -> TestServer {
     let program = std::env::var_os(variable).unwrap_or_else(|| panic!("{variable} names a server"));
     let (mut command, port) = folder.command(Command::new(program));
     command.args(["--bind", "127.0.0.1"]).args(QUICK).args(options.split_whitespace());

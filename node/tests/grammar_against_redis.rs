@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::corrections::{LaterServers, shorten_scores};
 use crate::hostile_arguments::WAITS;
 use crate::seed::seed_or;
 use crate::support::{Dice, TestClient, TestServer, Value};
@@ -191,8 +192,38 @@ fn comparable(name: &str, reply: Value) -> Value {
     }
 }
 
+/// Returns a reply of Redis 7.0 with the corrections of later servers. Those have no keys here, which
+/// makes no difference for the errors that they are asked for.
+fn corrected(later: &mut LaterServers, words: &[String], reply: Value) -> Value {
+    let name = words[0].as_str();
+    let has = |reply: &Value, text: &str| format!("{reply:?}").contains(text);
+    let may_be_wrong = match name {
+        "bitcount" | "bitpos" => !has(&reply, "-ERR") && !has(&reply, "-WRONGTYPE"),
+        "xreadgroup" => has(&reply, "Unbalanced"),
+        _ => has(&reply, "timeout is negative"),
+    };
+    if may_be_wrong {
+        // A node waits without a limit where later servers find the time too far away.
+        let is_block = |at: usize| at > 0 && words[at - 1] == "BLOCK" && words[at].len() > 18;
+        let words: Vec<_> =
+            (0..words.len()).map(|at| if is_block(at) { "0".into() } else { words[at].clone() }).collect();
+        return later.agreed(|client| run(client, &words)).filter(|it| has(it, "-ERR")).unwrap_or(reply);
+    }
+    with_short_scores(reply, name.starts_with('z') || name.starts_with("bz"))
+}
+
+fn with_short_scores(reply: Value, has_scores: bool) -> Value {
+    match reply {
+        Value::List(items) => {
+            Value::List(items.into_iter().map(|it| with_short_scores(it, has_scores)).collect())
+        }
+        Value::Text(text) if has_scores && text.starts_with(',') => Value::Text(shorten_scores(&text)),
+        other => other,
+    }
+}
+
 #[test]
-#[ignore = "needs redis-server"]
+#[ignore = "needs redis-server, Redis 8.8 in SLOTPROOF_REDIS8 and Valkey 9.1 in SLOTPROOF_VALKEY"]
 fn requests_that_the_grammar_allows_are_answered_as_by_redis() {
     let seed = seed_or(1);
     let mut dice = Dice(seed);
@@ -220,6 +251,7 @@ fn requests_that_the_grammar_allows_are_answered_as_by_redis() {
         |name: &str| LEFT_OUT.split_whitespace().any(|n| n == name || name.split('|').next() == Some(n));
     grammar.retain(|(name, _)| !left_out(name) && !crate::current_data::is_new_command(name));
     assert!(grammar.len() > 110, "{}", grammar.len());
+    let mut later = LaterServers::start("");
     let mut since = Vec::new();
     for round in 0..20_000 {
         if round % 60 == 0 {
@@ -240,7 +272,7 @@ fn requests_that_the_grammar_allows_are_answered_as_by_redis() {
             let (mine, redis) = (run(&mut ours, words), run(&mut theirs, words));
             assert_eq!(
                 comparable(name, mine),
-                comparable(name, redis),
+                comparable(name, corrected(&mut later, words, redis)),
                 "{words:?}, SLOTPROOF_SEED={seed}, after {since:#?}"
             );
         }

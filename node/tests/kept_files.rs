@@ -101,11 +101,16 @@ fn append_only_files_that_the_loaded_snapshot_has_outdated_are_replaced() {
 
 #[test]
 fn append_only_files_with_a_write_that_the_loaded_snapshot_lacks_are_kept() {
-    for (script, restored) in
-        [("SAVE -> +OK\nSET late 1 -> +OK", None), ("SET late 1 -> +OK\nSAVE -> +OK", Some(backup()))]
-    {
+    for (script, restored) in [
+        ("SET a 1 -> +OK\nSET b 1 -> +OK\nBGSAVE -> +Background saving started\nSET late 1 -> +OK", None),
+        ("SET late 1 -> +OK\nSAVE -> +OK", Some(backup())),
+    ] {
         let folder = Folder::empty();
-        play(&folder.start(AOF), script);
+        // With this delay a snapshot mostly ends after the write that it lacks.
+        let server = folder.start("--appendonly yes --rdb-key-save-delay 10000");
+        play(&server, script);
+        wait_for("the save has ended", || info(&mut server.client(), "rdb_bgsave_in_progress") == 0);
+        drop(server);
         restored.inspect(|backup| folder.write("dump.rdb", backup));
         // A later snapshot lacks the write too.
         play(&folder.start(""), "EXISTS late -> :0\nSAVE -> +OK");

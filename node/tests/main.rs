@@ -15,6 +15,7 @@ mod build_time;
 mod cluster_replies;
 mod cluster_shell;
 mod command_docs;
+mod corrections;
 mod current_data;
 mod dialling;
 mod exhaustion;

@@ -1,6 +1,7 @@
 //! Tests DUMP, RESTORE and MIGRATE between Slotproof and redis-server, for every type in every
 //! encoding.
 
+use crate::corrections::shorten_scores;
 use crate::support::{TestClient, TestServer};
 use slotproof_node::rdb::crc64;
 
@@ -70,7 +71,7 @@ fn contents(client: &mut TestClient, key: &str) -> String {
         "+hash" => sorted(run(client, &["HGETALL", key]), 2),
         "+list" => run(client, &["LRANGE", key, "0", "-1"]),
         "+set" => sorted(run(client, &["SMEMBERS", key]), 1),
-        "+zset" => run(client, &["ZRANGE", key, "0", "-1", "WITHSCORES"]),
+        "+zset" => shorten_scores(&run(client, &["ZRANGE", key, "0", "-1", "WITHSCORES"])),
         "+stream" => run(client, &["XINFO", "STREAM", key, "FULL"]),
         _ => run(client, &["GET", key]),
     };

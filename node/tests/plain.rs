@@ -189,7 +189,7 @@ fn requests_of_connecting_clients_are_answered() {
             ("CLIENT NO-EVICT on", "+OK"),
             ("COMMAND GETKEYS MSET a 1 b 2", "[\"a\", \"b\"]"),
             ("COMMAND GETKEYS MIGRATE h 1 k 0 10", "[\"k\"]"),
-            ("COMMAND GETKEYS PING", "-ERR wrong number of arguments for 'command|getkeys' command"),
+            ("COMMAND GETKEYS PING", "-ERR The command has no key arguments"),
         ],
     );
     assert_eq!(

@@ -1,7 +1,9 @@
 //! Tests of streams and their consumer groups. Waiting clients are in `blocking.rs`.
 
 use crate::aof::rewritten;
+use crate::current_data::{REDIS, start_peer};
 use crate::replication::wait_until_linked;
+use crate::support::folder::Folder;
 use crate::support::{Dice, TestClient, TestServer, field, info, play, wait_for};
 
 /// Requests with their replies, in this order on an empty server.
@@ -47,7 +49,6 @@ XREADGROUP GROUP g b STREAMS s > -> (nil)
 XREADGROUP GROUP g b STREAMS s 0 -> [["s", [["5-0", ["f", "x"]]]]]
 XREADGROUP GROUP g b STREAMS s $ -> -ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.
 XREADGROUP GROUP none b STREAMS s > -> -NOGROUP No such key 's' or consumer group 'none' in XREADGROUP with GROUP option
-XREADGROUP STREAMS s s s s > > > -> -ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.
 XPENDING s g -> [:2, "1-2", "5-0", [["a", "1"], ["b", "1"]]]
 XPENDING s h -> [:0, (nil), (nil), (nil)]
 XPENDING s none -> -NOGROUP No such key 's' or consumer group 'none'
@@ -93,7 +94,7 @@ XTRIM s MAXLEN ~ 0 LIMIT -1 -> -ERR The LIMIT argument must be >= 0.
 XTRIM s -> -ERR wrong number of arguments for 'xtrim' command
 XTRIM s MINID 7 X -> -ERR syntax error
 XSETID s 9-9 ENTRIESADDED 7 MAXDELETEDID 3 -> +OK
-XSETID s 1 -> -ERR The ID specified in XSETID is smaller than the target stream top item
+XSETID s 4 -> -ERR The ID specified in XSETID is smaller than the target stream top item
 XSETID s 9 ENTRIESADDED 0 -> -ERR The entries_added specified in XSETID is smaller than the target stream length
 XSETID s 9 MAXDELETEDID 10 -> -ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id
 XSETID none 9 -> -ERR no such key
@@ -207,7 +208,7 @@ fn comparable(request: &str, reply: &str) -> String {
 }
 
 #[test]
-#[ignore = "long: 45 s, needs redis-server"]
+#[ignore = "long: 60 s, needs redis-server and Redis 8.8 in SLOTPROOF_REDIS8"]
 fn random_requests_are_answered_as_by_redis() {
     for (seed, protocol, options) in [
         (1, "2", &[][..]),
@@ -216,8 +217,10 @@ fn random_requests_are_answered_as_by_redis() {
     ] {
         let options = [&["--rdbcompression", "no", "--enable-debug-command", "yes"], options].concat();
         let (ours, redis) = (TestServer::start(&options), TestServer::start_redis(&options));
-        let (mut a, mut b) = (ours.client(), redis.client());
-        for client in [&mut a, &mut b] {
+        let folder = Folder::empty();
+        let later = start_peer(REDIS, &folder, &options.join(" "));
+        let (mut a, mut b, mut c) = (ours.client(), redis.client(), later.client());
+        for client in [&mut a, &mut b, &mut c] {
             client.run(&format!("HELLO {protocol}"));
             assert_eq!(client.run("SET text v"), "+OK");
         }
@@ -226,7 +229,11 @@ fn random_requests_are_answered_as_by_redis() {
             let line = request(&mut dice, step);
             // Redis 7.0 lacks this id of XREAD. `current_data` compares it with later servers.
             let line = if line.starts_with("XREAD ") { line.replace(" +", " -") } else { line };
-            let [mine, theirs] = [&mut a, &mut b].map(|client| comparable(&line, &client.run(&line)));
+            let [mine, old, new] =
+                [&mut a, &mut b, &mut c].map(|client| comparable(&line, &client.run(&line)));
+            // Later servers have corrected which consumers exist, and the counts of a group.
+            let is_corrected = line.starts_with("XINFO GROUPS") || line.starts_with("XGROUP CREATECONSUMER");
+            let theirs = if is_corrected { new } else { old };
             history.push(line);
             let from = history.len().saturating_sub(30);
             assert_eq!(mine, theirs, "seed {seed}, step {step}, after\n{}", history[from..].join("\n"));

@@ -4,6 +4,7 @@
 //! The commands are random, from a fixed seed. Replies without order are sorted before they are
 //! compared. Random picks are only checked for what must be true of them.
 
+use crate::corrections::shorten_scores;
 use crate::seed::seed_or;
 use crate::support::{Dice, TestClient, TestServer};
 
@@ -234,9 +235,10 @@ const TEMPLATES: &[&str] = &[
     "SINTERCARD 1",
 ];
 
-fn ask(client: &mut TestClient, command: &[String], unordered: bool) -> String {
+fn ask(client: &mut TestClient, command: &[String], unordered: bool, shortens: bool) -> String {
     let args: Vec<&[u8]> = command.iter().map(|w| w.as_bytes()).collect();
     let reply = client.run_args(&args);
+    let reply = if shortens { shorten_scores(&reply) } else { reply };
     if !unordered {
         return reply;
     }
@@ -273,7 +275,12 @@ fn compare(options: &[&str], protocol: &str, seed: u64, steps: usize) {
         };
         let command = dice.command(template);
         history.push(command.join(" "));
-        let (mine, theirs) = (ask(&mut a, &command, unordered), ask(&mut b, &command, unordered));
+        let shortens = match command[0].as_str() {
+            "ZSCAN" => b.run(&format!("OBJECT ENCODING {}", command[1])) == "\"listpack\"",
+            name => name.starts_with('Z'),
+        };
+        let (mine, theirs) =
+            (ask(&mut a, &command, unordered, false), ask(&mut b, &command, unordered, shortens));
         let from = history.len().saturating_sub(15);
         assert_eq!(mine, theirs, "step {step}: {command:?}, after\n{}", history[from..].join("\n"));
     }
@@ -309,6 +316,8 @@ fn the_table_of_commands_is_that_of_redis() {
         let (mine, theirs) = (ask(&mut a), ask(&mut b));
         // WITHSCORE has changed the arity of ZRANK and ZREVRANK.
         let theirs = theirs.replace("rank\", :3,", "rank\", :-3,");
+        // `command_docs.rs` takes this correction from later servers.
+        let theirs = if name == "sinterstore" { theirs.replace("+RW", "+OW") } else { theirs };
         // Two commands have notes for people, which this server does not have.
         if theirs.contains("\"notes\"") {
             assert_eq!(mine.split(", [[").next(), theirs.split(", [[").next(), "{name}");

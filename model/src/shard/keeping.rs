@@ -50,7 +50,9 @@ pub enum Fate {
 /// Decides about a file. Without a `source`, an operator has put it in place.
 pub fn fate(source: Option<Source>, content: Content) -> Fate {
     match (source, content) {
-        (Some(_), Content::InUse | Content::Outdated) | (Some(Source::Logged), Content::Hidden) => Fate::Replace,
+        (Some(_), Content::InUse | Content::Outdated) | (Some(Source::Logged), Content::Hidden) => {
+            Fate::Replace
+        }
         // The cluster has gone on from these files.
         (Some(Source::Written | Source::Logged), Content::Dropped) => Fate::Replace,
         // Each crash can leave such a file, but an operator may also have wanted to go back to it.

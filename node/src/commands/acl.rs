@@ -20,7 +20,9 @@ const DANGEROUS: &str = "admin slow dangerous";
 #[rustfmt::skip]
 const SUBS: &[Spec] = &[
     Spec::new("cat", -2, OPEN, "slow", cat).about("server", "6.0.0", "Lists the categories, or the commands of one."),
-    Spec::new("deluser", -3, ADMIN, DANGEROUS, deluser).about("server", "6.0.0", "Deletes users, and ends their connections."),
+    Spec::new("deluser", -3, ADMIN, DANGEROUS, deluser)
+        .tips("request_policy:all_nodes response_policy:all_succeeded")
+        .about("server", "6.0.0", "Deletes users, and ends their connections."),
     Spec::new("dryrun", -4, ADMIN, DANGEROUS, dryrun).about("server", "7.0.0", "Tells whether a user may run a request."),
     Spec::new("genpass", -2, OPEN, "slow", genpass).about("server", "6.0.0", "Answers a random password."),
     Spec::new("getuser", 3, ADMIN, DANGEROUS, getuser).about("server", "6.0.0", "Describes a user."),
@@ -28,8 +30,12 @@ const SUBS: &[Spec] = &[
     Spec::new("list", 2, ADMIN, DANGEROUS, list).about("server", "6.0.0", "Answers all users as lines of a file."),
     Spec::new("load", 2, ADMIN, DANGEROUS, load).about("server", "6.0.0", "Replaces all users by those of the aclfile."),
     Spec::new("log", -2, ADMIN, DANGEROUS, log).about("server", "6.0.0", "Lists what was denied, or empties that list."),
-    Spec::new("save", 2, ADMIN, DANGEROUS, save).about("server", "6.0.0", "Writes all users to the aclfile."),
-    Spec::new("setuser", -3, ADMIN, DANGEROUS, setuser).about("server", "6.0.0", "Creates or changes a user."),
+    Spec::new("save", 2, ADMIN, DANGEROUS, save)
+        .tips("request_policy:all_nodes response_policy:all_succeeded")
+        .about("server", "6.0.0", "Writes all users to the aclfile."),
+    Spec::new("setuser", -3, ADMIN, DANGEROUS, setuser)
+        .tips("request_policy:all_nodes response_policy:all_succeeded")
+        .about("server", "6.0.0", "Creates or changes a user."),
     Spec::new("users", 2, ADMIN, DANGEROUS, users).about("server", "6.0.0", "Answers the names of all users."),
     Spec::new("whoami", 2, OPEN, "slow", whoami).about("server", "6.0.0", "Answers the user of this client."),
 ];

@@ -143,10 +143,10 @@ fn unit(args: Args<'_>, i: usize) -> Result<bool, &'static str> {
 fn bitcount(call: &mut Call<'_>) {
     let args = call.args;
     let result = as_string(call.data.read(&args[1])).and_then(|found| {
-        let Some(s) = found else { return Ok(0) };
-        let bytes = s.bytes();
         let (start, end, in_bits) = match args.len() {
             2 => (0, -1, false),
+            // Valkey allows a start without an end.
+            3 if found.is_none() => return Ok(0),
             4 | 5 => {
                 let in_bits = unit(args, 4);
                 let start = parse_i64(&args[2]).ok_or(text::NOT_INT)?;
@@ -154,6 +154,8 @@ fn bitcount(call: &mut Call<'_>) {
             }
             _ => return Err(text::SYNTAX),
         };
+        let Some(s) = found else { return Ok(0) };
+        let bytes = s.bytes();
         Ok(range(start, end, in_bits, bytes.len()).map_or(0, |(first, last)| ones(&bytes, first, last)))
     });
     match result {
@@ -182,9 +184,6 @@ fn bitpos(call: &mut Call<'_>) {
         Some(_) => return call.reply.error("The bit argument must be 1 or 0."),
     };
     let result = as_string(call.data.read(&args[1])).and_then(|found| {
-        // A missing key counts as an endless row of zeros.
-        let Some(s) = found else { return Ok(if wanted { -1 } else { 0 }) };
-        let bytes = s.bytes();
         let number = |i: usize| parse_i64(&args[i]).ok_or(text::NOT_INT);
         let (start, end, in_bits) = match args.len() {
             3 => (0, -1, false),
@@ -196,6 +195,9 @@ fn bitpos(call: &mut Call<'_>) {
             }
             _ => return Err(text::SYNTAX),
         };
+        // A missing key counts as an endless row of zeros.
+        let Some(s) = found else { return Ok(if wanted { -1 } else { 0 }) };
+        let bytes = s.bytes();
         let Some((first, last)) = range(start, end, in_bits, bytes.len()) else { return Ok(-1) };
         match first_bit(&bytes, wanted, first, last) {
             Some(at) => Ok(at as i64),

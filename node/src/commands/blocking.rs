@@ -27,47 +27,29 @@ macro_rules! serve {
 
 /// The commands of this family.
 pub(super) const SPECS: &[Spec] = &[
-    Spec::new("blpop", -3, "write noscript blocking", "write list slow blocking", checked!(blpop))
+    Spec::new("blpop", -3, "write blocking", "write list slow blocking", checked!(blpop))
         .keys(1, -2, 1, "RW access delete")
         .about("list", "2.0.0", "Takes the head of the first list that has any element, or waits for one."),
-    Spec::new("brpop", -3, "write noscript blocking", "write list slow blocking", checked!(brpop))
+    Spec::new("brpop", -3, "write blocking", "write list slow blocking", checked!(brpop))
         .keys(1, -2, 1, "RW access delete")
         .about("list", "2.0.0", "Takes the tail of the first list that has any element, or waits for one."),
-    Spec::new("blmove", 6, "write denyoom noscript blocking", "write list slow blocking", checked!(blmove))
+    Spec::new("blmove", 6, "write denyoom blocking", "write list slow blocking", checked!(blmove))
         .keys(1, 2, 1, "RW access delete")
         .second(2, "RW insert")
         .about("list", "6.2.0", "Moves an element from a list to another, or waits for one."),
-    Spec::new(
-        "brpoplpush",
-        4,
-        "write denyoom noscript blocking",
-        "write list slow blocking",
-        checked!(brpoplpush),
-    )
-    .keys(1, 2, 1, "RW access delete")
-    .second(2, "RW insert")
-    .about("list", "2.2.0", "Moves the tail of a list to the head of another, or waits for one."),
+    Spec::new("brpoplpush", 4, "write denyoom blocking", "write list slow blocking", checked!(brpoplpush))
+        .keys(1, 2, 1, "RW access delete")
+        .second(2, "RW insert")
+        .about("list", "2.2.0", "Moves the tail of a list to the head of another, or waits for one."),
     Spec::new("blmpop", -5, "write blocking movablekeys", "write list slow blocking", checked!(blmpop))
         .counted(2, "RW access delete")
         .about("list", "7.0.0", "Takes elements from the first list that has any, or waits for one."),
-    Spec::new(
-        "bzpopmin",
-        -3,
-        "write noscript blocking fast",
-        "write sortedset fast blocking",
-        checked!(bzpopmin),
-    )
-    .keys(1, -2, 1, "RW access delete")
-    .about("sorted-set", "5.0.0", "Takes the member with the lowest score, or waits for one."),
-    Spec::new(
-        "bzpopmax",
-        -3,
-        "write noscript blocking fast",
-        "write sortedset fast blocking",
-        checked!(bzpopmax),
-    )
-    .keys(1, -2, 1, "RW access delete")
-    .about("sorted-set", "5.0.0", "Takes the member with the highest score, or waits for one."),
+    Spec::new("bzpopmin", -3, "write blocking fast", "write sortedset fast blocking", checked!(bzpopmin))
+        .keys(1, -2, 1, "RW access delete")
+        .about("sorted-set", "5.0.0", "Takes the member with the lowest score, or waits for one."),
+    Spec::new("bzpopmax", -3, "write blocking fast", "write sortedset fast blocking", checked!(bzpopmax))
+        .keys(1, -2, 1, "RW access delete")
+        .about("sorted-set", "5.0.0", "Takes the member with the highest score, or waits for one."),
     Spec::new("bzmpop", -5, "write blocking movablekeys", "write sortedset slow blocking", checked!(bzmpop))
         .counted(2, "RW access delete")
         .about(
@@ -85,8 +67,7 @@ fn until(call: &Call<'_>, timeout: &[u8]) -> Result<Option<i64>, Refusal> {
     match ms {
         ..0.0 => Err("timeout is negative".into()),
         0.0 => Ok(None),
-        // In Redis a timeout that is too large for an integer becomes negative.
-        _ if ms >= i64::MAX as f64 => Err("timeout is negative".into()),
+        _ if ms >= i64::MAX as f64 => Err("timeout is out of range".into()),
         // A time beyond the range of the clock means never.
         _ => Ok(call.data.now_ms.checked_add(ms as i64)),
     }

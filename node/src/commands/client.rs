@@ -75,11 +75,9 @@ const CLIENT_SUBS: &[Spec] =
         Spec::new("setinfo", 4, "noscript loading stale", "slow connection", setinfo)
             .tips("request_policy:all_nodes response_policy:all_succeeded")
             .about("connection", "7.2.0", "Notes the name or the version of this client's library."),
-        Spec::new("setname", 3, "noscript loading stale", "slow connection", setname).about(
-            "connection",
-            "2.6.9",
-            "Names this client.",
-        ),
+        Spec::new("setname", 3, "noscript loading stale", "slow connection", setname)
+            .tips("request_policy:all_nodes response_policy:all_succeeded")
+            .about("connection", "2.6.9", "Names this client."),
         Spec::new("tracking", -3, "noscript loading stale", "slow connection", tracking).about(
             "connection",
             "6.0.0",

@@ -24,16 +24,12 @@ const CONFIG_SUBS: &[Spec] = &[
         "5.0.0",
         "Lists the subcommands.",
     ),
-    Spec::new("resetstat", 2, "admin noscript loading stale", "admin slow dangerous", resetstat).about(
-        "server",
-        "2.0.0",
-        "Resets the statistics.",
-    ),
-    Spec::new("rewrite", 2, "admin noscript loading stale", "admin slow dangerous", rewrite).about(
-        "server",
-        "2.8.0",
-        "Writes the current values to the configuration file.",
-    ),
+    Spec::new("resetstat", 2, "admin noscript loading stale", "admin slow dangerous", resetstat)
+        .tips("request_policy:all_nodes response_policy:all_succeeded")
+        .about("server", "2.0.0", "Resets the statistics."),
+    Spec::new("rewrite", 2, "admin noscript loading stale", "admin slow dangerous", rewrite)
+        .tips("request_policy:all_nodes response_policy:all_succeeded")
+        .about("server", "2.8.0", "Writes the current values to the configuration file."),
     Spec::new("set", -4, "admin noscript loading stale", "admin slow dangerous", set)
         .tips("request_policy:all_nodes response_policy:all_succeeded")
         .about("server", "2.0.0", "Changes directives, all or none."),

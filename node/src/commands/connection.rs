@@ -61,14 +61,12 @@ fn hello(call: &mut Call<'_>) {
             None => return call.reply.error("Protocol version is not an integer or out of range"),
         };
     }
-    let mut name = None;
+    let (mut name, mut login) = (None, None);
     let mut rest = args.from(2);
     while let Some(option) = rest.get(0) {
         match (rest.get(1), rest.get(2)) {
             (Some(user), Some(password)) if rest.is(0, "auth") => {
-                if !authenticate(call, Some(user), password) {
-                    return;
-                }
+                login = Some((user, password));
                 rest = rest.from(3);
             }
             (Some(wanted), _) if rest.is(0, "setname") => {
@@ -83,6 +81,10 @@ fn hello(call: &mut Call<'_>) {
                 return call.reply.error(format!("Syntax error in HELLO option '{option}'"));
             }
         }
+    }
+    // A request with a wrong option must not change the user.
+    if login.is_some_and(|(user, password)| !authenticate(call, Some(user), password)) {
+        return;
     }
     if !call.session().authenticated {
         return call.reply.error(

@@ -21,12 +21,12 @@ const COMMAND_SUBS: &[Spec] = &[
     Spec::new("docs", -2, "loading stale", "slow connection", docs)
         .tips("nondeterministic_output_order")
         .about("server", "7.0.0", "Documents commands."),
-    Spec::new("getkeys", -4, "loading stale", "slow connection", getkeys).about(
+    Spec::new("getkeys", -3, "loading stale", "slow connection", getkeys).about(
         "server",
         "2.8.13",
         "Picks the keys out of a request.",
     ),
-    Spec::new("getkeysandflags", -4, "loading stale", "slow connection", getkeysandflags).about(
+    Spec::new("getkeysandflags", -3, "loading stale", "slow connection", getkeysandflags).about(
         "server",
         "7.0.0",
         "Picks the keys out of a request, and what is done with them.",

@@ -34,10 +34,10 @@ pub(super) const SPECS: &[Spec] = &[
         .tips("request_policy:all_shards nondeterministic_output_order")
         .about("generic", "1.0.0", "Lists the keys that match a pattern."),
     Spec::new("scan", -2, "readonly", "keyspace read slow", scan)
-        .tips("nondeterministic_output request_policy:special")
+        .tips("nondeterministic_output request_policy:special response_policy:special")
         .about("generic", "2.8.0", "Goes through the keys step by step."),
     Spec::new("randomkey", 1, "readonly", "keyspace read slow", randomkey)
-        .tips("request_policy:all_shards nondeterministic_output")
+        .tips("request_policy:all_shards response_policy:special nondeterministic_output")
         .about("generic", "1.0.0", "Answers some key."),
     Spec::new("rename", 3, "write", "keyspace write slow", rename)
         .keys(1, 2, 1, "RW access delete")

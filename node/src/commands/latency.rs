@@ -14,41 +14,42 @@ const TIPS: &str = "nondeterministic_output request_policy:all_nodes response_po
 const FLAGS: &str = "admin noscript loading stale";
 const ACL: &str = "admin slow dangerous";
 
-const LATENCY_SUBS: &[Spec] = &[
-    Spec::new("doctor", 2, FLAGS, ACL, doctor).tips(TIPS).about(
-        "server",
-        "2.8.13",
-        "Describes the spikes in words.",
-    ),
-    Spec::new("graph", 3, FLAGS, ACL, graph).tips(TIPS).about(
-        "server",
-        "2.8.13",
-        "<event>: draws the spikes of an event.",
-    ),
-    Spec::new("help", 2, "loading stale", "slow", latency_help).about(
-        "server",
-        "2.8.13",
-        "Lists the subcommands.",
-    ),
-    Spec::new("histogram", -2, FLAGS, ACL, histogram).tips(TIPS).about(
-        "server",
-        "7.0.0",
-        "[<command> ...]: answers how often commands took how long.",
-    ),
-    Spec::new("history", 3, FLAGS, ACL, history).tips(TIPS).about(
-        "server",
-        "2.8.13",
-        "<event>: answers the spikes of an event.",
-    ),
-    Spec::new("latest", 2, FLAGS, ACL, latest).tips(TIPS).about(
-        "server",
-        "2.8.13",
-        "Answers the last spike of each event.",
-    ),
-    Spec::new("reset", -2, FLAGS, ACL, reset)
-        .tips("request_policy:all_nodes response_policy:all_succeeded")
-        .about("server", "2.8.13", "[<event> ...]: forgets events."),
-];
+const LATENCY_SUBS: &[Spec] =
+    &[
+        Spec::new("doctor", 2, FLAGS, ACL, doctor).tips(TIPS).about(
+            "server",
+            "2.8.13",
+            "Describes the spikes in words.",
+        ),
+        Spec::new("graph", 3, FLAGS, ACL, graph).tips(TIPS).about(
+            "server",
+            "2.8.13",
+            "<event>: draws the spikes of an event.",
+        ),
+        Spec::new("help", 2, "loading stale", "slow", latency_help).about(
+            "server",
+            "2.8.13",
+            "Lists the subcommands.",
+        ),
+        Spec::new("histogram", -2, FLAGS, ACL, histogram).tips(TIPS).about(
+            "server",
+            "7.0.0",
+            "[<command> ...]: answers how often commands took how long.",
+        ),
+        Spec::new("history", 3, FLAGS, ACL, history).tips(TIPS).about(
+            "server",
+            "2.8.13",
+            "<event>: answers the spikes of an event.",
+        ),
+        Spec::new("latest", 2, FLAGS, ACL, latest).tips(TIPS).about(
+            "server",
+            "2.8.13",
+            "Answers the last spike of each event.",
+        ),
+        Spec::new("reset", -2, FLAGS, ACL, reset)
+            .tips("request_policy:all_nodes response_policy:agg_sum")
+            .about("server", "2.8.13", "[<event> ...]: forgets events."),
+    ];
 
 fn latency_help(call: &mut Call<'_>) {
     help(call, "latency");

@@ -40,7 +40,7 @@ pub(super) const SPECS: &[Spec] = &[
         "2.8.12",
         "Answers the role in replication.",
     ),
-    Spec::new("wait", 3, "noscript", "slow connection", wait)
+    Spec::new("wait", 3, "blocking", "slow connection", wait)
         .tips("request_policy:all_shards response_policy:agg_min")
         .about("generic", "3.0.0", "Waits for replicas to acknowledge writes."),
     Spec::new("waitaof", 4, "blocking", "slow blocking connection", waitaof)

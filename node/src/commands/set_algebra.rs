@@ -14,7 +14,7 @@ pub(super) const SPECS: &[Spec] = &[
         .tips("nondeterministic_output_order")
         .about("set", "1.0.0", "Answers the members that all sets have."),
     Spec::new("sinterstore", -3, "write denyoom", "write set slow", checked!(sinterstore))
-        .keys(1, -1, 1, "RW update")
+        .keys(1, -1, 1, "OW update")
         .second(2, "RO access")
         .about("set", "1.0.0", "Stores the members that all sets have."),
     Spec::new("sintercard", -3, "readonly movablekeys", "read set slow", checked!(sintercard))

@@ -1,12 +1,15 @@
 //! SORT and SORT_RO (sort.c).
 
 use std::borrow::Cow;
+use std::cell::OnceCell;
 use std::cmp::Ordering;
+
+use slotproof_model::{RequestKind, Route, RouteTable, Slot, hash_tag, key_slot};
 
 use super::collections::{Outcome, Refusal, int};
 use super::{Spec, strings::as_string, text};
 use crate::data::{End, EventKind, Hash, Keyspace, List, Typed, ValueRef};
-use crate::engine::Call;
+use crate::engine::{Call, Propagation};
 use crate::resp::{Args, parse_c_double};
 
 /// The commands of this family.
@@ -42,6 +45,8 @@ struct Request<'a> {
     /// Whether nothing is sorted, because the pattern of BY has no `*`.
     unsorted: bool,
     get: Vec<&'a [u8]>,
+    /// Whether there is a GET, or a BY with `*`.
+    has_patterns: bool,
     store: Option<&'a [u8]>,
 }
 
@@ -54,7 +59,19 @@ impl<'a> Request<'a> {
             by: None,
             unsorted: false,
             get: Vec::new(),
+            has_patterns: false,
             store: None,
+        };
+        let mut accept = |option: &str, pattern: &[u8]| {
+            request.has_patterns = true;
+            let why = if cluster && pattern != b"#" && slot_of_pattern(pattern) != Some(key_slot(&args[1])) {
+                "in Cluster mode when keys formed by the pattern may be in different slots"
+            } else if !reads_any_key {
+                "due to insufficient ACL permissions"
+            } else {
+                return Ok(());
+            };
+            Err(format!("{option} option of SORT denied {why}."))
         };
         let mut i = 2;
         while i < args.len() {
@@ -74,18 +91,11 @@ impl<'a> Request<'a> {
                     request.by = Some(value);
                     if !value.contains(&b'*') {
                         request.unsorted = true;
-                    } else if cluster {
-                        return Err("BY option of SORT denied in Cluster mode.".into());
-                    } else if !reads_any_key {
-                        return Err("BY option of SORT denied due to insufficient ACL permissions.".into());
+                    } else {
+                        accept("BY", value)?;
                     }
                 } else if args.is(i, "get") {
-                    if cluster {
-                        return Err("GET option of SORT denied in Cluster mode.".into());
-                    }
-                    if !reads_any_key {
-                        return Err("GET option of SORT denied due to insufficient ACL permissions.".into());
-                    }
+                    accept("GET", value)?;
                     request.get.push(value);
                 } else {
                     return Err(text::SYNTAX.into());
@@ -107,6 +117,13 @@ impl<'a> Request<'a> {
     }
 }
 
+/// Returns the slot of all keys that a pattern can form, if there is one. Redis and Valkey look for a
+/// hash tag only before the first special character of a glob.
+fn slot_of_pattern(pattern: &[u8]) -> Option<Slot> {
+    let fixed = pattern.split(|byte| b"*?[\\".contains(byte)).next()?;
+    (fixed.len() == pattern.len() || hash_tag(fixed).len() < fixed.len()).then(|| key_slot(fixed))
+}
+
 /// An element of the collection. Only the numbers of a small set have to be copied.
 type Element<'a> = Cow<'a, [u8]>;
 
@@ -124,8 +141,10 @@ fn run(call: &mut Call<'_>, readonly: bool) -> Outcome {
         Request::parse(args, readonly, call.control.cluster_enabled(), call.may_read_every_key())?;
     let now = call.data.now_ms;
     let is_defined = request.store.is_some() || call.session().in_script;
+    let repeats = call.session().repeats;
     let exists = call.data.read(&args[1]).is_some();
     let db = &*call.data.db();
+    let others = OtherKeys { db, now, missing: OnceCell::new() };
     let value = db.get_even_expired(&args[1]).filter(|_| exists).map(|(value, _)| value);
     let (mut elements, ordered): (Vec<Element<'_>>, bool) = match value {
         None => (Vec::new(), true),
@@ -141,7 +160,7 @@ fn run(call: &mut Call<'_>, readonly: bool) -> Outcome {
         (request.unsorted, request.alpha, request.by) = (false, true, None);
     }
     if !request.unsorted {
-        elements = sorted(db, now, &request, elements)?;
+        elements = sorted(&others, &request, elements)?;
     } else if request.down && ordered {
         elements.reverse();
     }
@@ -150,8 +169,14 @@ fn run(call: &mut Call<'_>, readonly: bool) -> Outcome {
     let values: Vec<Option<Element<'_>>> = if request.get.is_empty() {
         part.iter().map(|e| Some(Cow::Borrowed(&**e))).collect()
     } else {
-        part.iter().flat_map(|e| request.get.iter().map(|p| lookup(db, now, p, e).map(Cow::Owned))).collect()
+        part.iter().flat_map(|e| request.get.iter().map(|p| others.lookup(p, e).map(Cow::Owned))).collect()
     };
+    if let Some(routes) = call.control.routes.as_ref().filter(|_| request.has_patterns && !repeats) {
+        others.check_route(routes, &args[1])?;
+        if let Some(key) = request.store {
+            propagate_result(&mut call.control.propagation, key, &values);
+        }
+    }
     match request.store {
         None => {
             call.reply.array(values.len());
@@ -172,9 +197,19 @@ fn run(call: &mut Call<'_>, readonly: bool) -> Outcome {
     Ok(())
 }
 
+/// Propagates a stored list in place of its request. A cluster node of Redis 7.0 refuses patterns, and
+/// the journal of a hand-over has only the keys that a request names.
+fn propagate_result(propagation: &mut Propagation, key: &[u8], values: &[Option<Element<'_>>]) {
+    const IN_ONE_REQUEST: usize = 1024;
+    propagation.instead([b"DEL", key]);
+    for part in values.chunks(IN_ONE_REQUEST) {
+        let part = part.iter().map(|value| value.as_deref().unwrap_or_default());
+        propagation.instead([b"RPUSH", key].into_iter().chain(part));
+    }
+}
+
 fn sorted<'a>(
-    db: &Keyspace,
-    now: i64,
+    others: &OtherKeys<'_>,
     request: &Request<'_>,
     mut elements: Vec<Element<'a>>,
 ) -> Result<Vec<Element<'a>>, Refusal> {
@@ -185,7 +220,7 @@ fn sorted<'a>(
             Ok(elements)
         }
         (true, Some(pattern)) => {
-            let mut items: Vec<_> = elements.into_iter().map(|e| (lookup(db, now, pattern, &e), e)).collect();
+            let mut items: Vec<_> = elements.into_iter().map(|e| (others.lookup(pattern, &e), e)).collect();
             // Elements with equal texts keep their order.
             items.sort_by(|(a, _), (b, _)| directed(a.cmp(b)));
             Ok(items.into_iter().map(|(_, element)| element).collect())
@@ -193,7 +228,7 @@ fn sorted<'a>(
         (false, pattern) => {
             let mut items = Vec::with_capacity(elements.len());
             for element in elements {
-                let by = pattern.map(|pattern| lookup(db, now, pattern, &element));
+                let by = pattern.map(|pattern| others.lookup(pattern, &element));
                 let weight = by.as_ref().map_or(Some(&*element), Option::as_deref);
                 // As in Redis, a missing or empty weight counts as zero.
                 let number = weight.map_or(Some(0.0), parse_c_double);
@@ -205,24 +240,49 @@ fn sorted<'a>(
     }
 }
 
-/// Returns the value that a pattern names for an element. The element replaces the first `*`, which
-/// gives the name of a key. After `->` the pattern names a field of a hash. `#` is the element
-/// itself (sort.c `lookupKeyByPattern`).
-fn lookup(db: &Keyspace, now: i64, pattern: &[u8], element: &[u8]) -> Option<Vec<u8>> {
-    if pattern == b"#" {
-        return Some(element.to_vec());
+/// Reads the keys that patterns form.
+struct OtherKeys<'a> {
+    db: &'a Keyspace,
+    now: i64,
+    /// The first of them that does not exist.
+    missing: OnceCell<Vec<u8>>,
+}
+
+impl OtherKeys<'_> {
+    /// Refuses the request as one with several keys if a missing key may be at the other end of a move.
+    fn check_route(&self, routes: &RouteTable, sorted: &[u8]) -> Outcome {
+        let Some(missing) = self.missing.get() else { return Ok(()) };
+        // The route of the sorted key has checked what the client may do here.
+        let kind = RequestKind { asking: true, readonly: true, ..RequestKind::default() };
+        match routes.route(kind, [sorted, missing], |key| key_slot(key), |key| *key == sorted) {
+            Route::Serve => Ok(()),
+            _ => Err(format!("-{}", routes.error_text(Route::TryAgain, false).unwrap_or_default()).into()),
+        }
     }
-    let star = pattern.iter().position(|&b| b == b'*')?;
-    let (before, after) = (&pattern[..star], &pattern[star + 1..]);
-    // An arrow at the end of the pattern belongs to the name of the key.
-    let arrow = after.windows(2).position(|w| w == b"->").filter(|at| at + 2 < after.len());
-    let (after, field) = match arrow {
-        Some(at) => (&after[..at], Some(&after[at + 2..])),
-        None => (after, None),
-    };
-    let value = db.get_unexpired(&[before, element, after].concat(), now)?;
-    match field {
-        Some(field) => Hash::of(value)?.get_unexpired(field, db.field_clock(now)).map(|it| it.to_vec()),
-        None => as_string(Some(value)).ok()?.map(|s| s.bytes().into_owned()),
+
+    /// Returns the value that a pattern names for an element. The element replaces the first `*`, which
+    /// gives the name of a key. After `->` the pattern names a field of a hash. `#` is the element
+    /// itself (sort.c `lookupKeyByPattern`).
+    fn lookup(&self, pattern: &[u8], element: &[u8]) -> Option<Vec<u8>> {
+        if pattern == b"#" {
+            return Some(element.to_vec());
+        }
+        let star = pattern.iter().position(|&b| b == b'*')?;
+        let (before, after) = (&pattern[..star], &pattern[star + 1..]);
+        // An arrow at the end of the pattern belongs to the name of the key.
+        let arrow = after.windows(2).position(|w| w == b"->").filter(|at| at + 2 < after.len());
+        let (after, field) = match arrow {
+            Some(at) => (&after[..at], Some(&after[at + 2..])),
+            None => (after, None),
+        };
+        let (db, now, key) = (self.db, self.now, [before, element, after].concat());
+        let Some(value) = db.get_unexpired(&key, now) else {
+            self.missing.get_or_init(|| key);
+            return None;
+        };
+        match field {
+            Some(field) => Hash::of(value)?.get_unexpired(field, db.field_clock(now)).map(|it| it.to_vec()),
+            None => as_string(Some(value)).ok()?.map(|s| s.bytes().into_owned()),
+        }
     }
 }

@@ -68,7 +68,6 @@ pub(super) const SPECS: &[Spec] =
             .about("string", "1.0.1", "Stores several strings."),
         Spec::new("msetnx", -3, "write denyoom", "write string slow", msetnx)
             .keys(1, -1, 2, "OW insert")
-            .tips("request_policy:multi_shard response_policy:agg_min")
             .about("string", "1.0.1", "Stores several strings if all keys are missing."),
         Spec::new("incrbyfloat", 3, "write denyoom fast", "write string fast", incrbyfloat)
             .keys(1, 1, 1, "RW access update")

@@ -120,7 +120,7 @@ fn replies_of_commands_become_lua_values() {
     check(&[
         ("return redis.call('echo', 'x')", "$1 x"),
         ("return redis.call('echo', 10)", "$2 10"),
-        ("return redis.call('echo', 0.1)", "$19 0.10000000000000001"),
+        ("return redis.call('echo', 0.1)", "$3 0.1"),
         ("return redis.call('ok').ok", "$2 OK"),
         ("return redis.call('null') == false", ":1"),
         ("local l = redis.call('list') return {#l, l[2] == false, #l[3]}", "*3 :3 :1 :1"),

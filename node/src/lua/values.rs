@@ -5,7 +5,7 @@ use mlua::{Either, IntoLua, Lua, LuaString, Table, Value};
 
 use super::State;
 use super::arguments::Arguments;
-use crate::resp::{Protocol, Reply, double_text, parse_f64, parse_i64};
+use crate::resp::{Protocol, Reply, parse_f64, parse_i64, shortest_text};
 
 /// How deeply the result of a script may be nested.
 const MAX_DEPTH: usize = 1000;
@@ -298,7 +298,7 @@ fn one_line(text: &[u8]) -> Vec<u8> {
     text.iter().map(|&b| if matches!(b, b'\r' | b'\n') { b' ' } else { b }).collect()
 }
 
-/// Writes a number as an argument of a command (`%.17g`).
+/// Writes a number as an argument of a command, in its shortest form.
 pub(super) fn add_number(out: &mut Vec<u8>, value: &Value) {
     /// Whole numbers below this have at most 17 digits.
     const WHOLE: u64 = 100_000_000_000_000_000;
@@ -306,6 +306,7 @@ pub(super) fn add_number(out: &mut Vec<u8>, value: &Value) {
         Value::Integer(n) if n.unsigned_abs() < WHOLE => {
             out.extend_from_slice(itoa::Buffer::new().format(*n).as_bytes());
         }
-        other => out.extend_from_slice(double_text(number(other).unwrap_or_default()).as_bytes()),
+        // The sum turns -0, which no command takes for an integer, into 0.
+        other => out.extend_from_slice(shortest_text(number(other).unwrap_or_default() + 0.0).as_bytes()),
     }
 }

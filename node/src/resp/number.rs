@@ -165,11 +165,39 @@ pub fn rounded_text(value: f64, digits: usize) -> String {
 /// Like [`double_text`], but writes whole numbers of up to 62 bits as integers (util.c
 /// `double2ll`).
 pub fn score_text(value: f64) -> String {
+    whole(value).map_or_else(|| double_text(value), |whole| whole.to_string())
+}
+
+fn whole(value: f64) -> Option<i64> {
     const LARGEST: f64 = (1u64 << 62) as f64;
-    if value == value.trunc() && value.abs() <= LARGEST {
-        return (value as i64).to_string();
+    (value == value.trunc() && value.abs() <= LARGEST).then_some(value as i64)
+}
+
+/// Returns the fewest digits that are read as this number. Whole numbers of up to 62 bits are exact.
+/// The text has an exponent where that of Redis 7.2 and later has one (util.c `d2string`).
+pub(crate) fn shortest_text(value: f64) -> String {
+    if value == 0.0 || !value.is_finite() {
+        return double_text(value);
     }
-    double_text(value)
+    if let Some(whole) = whole(value) {
+        return itoa::Buffer::new().format(whole).to_owned();
+    }
+    let mut buffer = zmij::Buffer::new();
+    let text = buffer.format_finite(value);
+    let (mantissa, power) = text.split_once('e').unwrap_or((text, "0"));
+    let (before, after) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+    let decimals = after.len() as i32 - power.parse().unwrap_or(0);
+    let is_plain = (-7..=6).contains(&decimals) || (0.001..10_000.0).contains(&value.abs());
+    match is_plain {
+        true if mantissa.len() == text.len() => text.to_owned(),
+        true => value.to_string(),
+        false => {
+            let digits = [before, after].concat();
+            let (first, rest) = digits.trim_start_matches(['-', '0']).split_at(1);
+            let (sign, point) = (if value < 0.0 { "-" } else { "" }, if rest.is_empty() { "" } else { "." });
+            format!("{sign}{first}{point}{rest}e{:+}", rest.len() as i32 - decimals)
+        }
+    }
 }
 
 /// Returns a floating point number as text without an exponent, with at most 17 digits after the
@@ -312,7 +340,7 @@ mod tests {
 
     crate::seeded::quickcheck! {
         fn a_double_is_read_as_it_was(value: f64) -> bool {
-            value.is_nan() || parse_f64(double_text(value).as_bytes()) == Some(value)
+            value.is_nan() || [double_text, shortest_text].iter().all(|text| parse_f64(text(value).as_bytes()) == Some(value))
         }
 
         fn an_integer_is_read_as_it_was(n: i64) -> bool {

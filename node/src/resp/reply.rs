@@ -276,9 +276,9 @@ impl Reply {
         }
     }
 
-    /// Writes a floating point number. RESP2 has a bulk string instead.
+    /// Writes a floating point number in its shortest form. RESP2 has a bulk string instead.
     pub fn double(&mut self, value: f64) {
-        self.double_as(super::double_text(value));
+        self.double_as(super::shortest_text(value));
     }
 
     /// Writes a floating point number without an exponent. RESP2 has a bulk string instead.

@@ -101,7 +101,7 @@ fn request_of(command: &commands::Command) -> String {
         "xread" => words.extend(["STREAMS", "1", "1"]),
         "xreadgroup" => words.extend(["GROUP", "1", "1", "STREAMS", "1", "1"]),
         "sort" => words.extend(["1", "STORE", "1"]),
-        "pfmerge" => words.extend(["1", "1"]),
+        "pfmerge" | "command|getkeys" | "command|getkeysandflags" => words.extend(["1", "1"]),
         "msetex" => words.extend(["1", "1", "1"]),
         _ => words.resize(words.len().max(command.spec.arity.unsigned_abs() as usize), "1"),
     }

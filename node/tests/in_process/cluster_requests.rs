@@ -249,8 +249,11 @@ fn every_key_of_a_request_is_seen() {
     // Arguments after the counted keys are not keys.
     assert_eq!(node.run("SINTERCARD 1 d LIMIT 5"), ":0");
     assert_eq!(node.run("SORT d BY nosort ALPHA"), "*0");
-    assert_eq!(node.run("SORT d BY *->x"), "-ERR BY option of SORT denied in Cluster mode.");
-    assert_eq!(node.run("SORT d GET #"), "-ERR GET option of SORT denied in Cluster mode.");
+    assert_eq!(
+        node.run("SORT d BY *->x"),
+        "-ERR BY option of SORT denied in Cluster mode when keys formed by the pattern may be in different slots."
+    );
+    assert_eq!(node.run("SORT {d}none GET #"), "*0");
 }
 
 #[test]
@@ -305,4 +308,22 @@ fn scripts_stay_on_their_node() {
         assert_eq!(eval(&mut node, &code, "0"), "$-1");
     }
     assert!(eval(&mut node, "#!lua\nredis.call('SET','d',1)", "1 e").contains("same slot"));
+}
+
+#[test]
+fn sort_does_not_take_a_key_that_may_have_moved_for_a_missing_one() {
+    for tag in ["{a}", "{b}"] {
+        let mut node = cluster_node();
+        let routes = node.engine.control.routes.take();
+        assert_eq!(node.run(&format!("RPUSH {tag} 1 2")), ":2");
+        node.engine.control.routes = routes;
+        for (key, start) in [("1", "-TRYAGAIN "), ("2", "*2")] {
+            node.put(&format!("{tag}{key}"), Expiry::Never);
+            for option in ["BY", "GET"] {
+                node.run("ASKING");
+                let reply = node.run(&format!("SORT {tag} ALPHA {option} {tag}*"));
+                assert!(reply.starts_with(start), "{tag} {option}: {reply}");
+            }
+        }
+    }
 }

@@ -96,7 +96,7 @@ fn scripts_may_not_run_all_commands() {
     let not_allowed = "This Redis command is not allowed from script";
     let reads_only = "Write commands are not allowed from read-only scripts.";
     for (request, error) in [
-        (&["EVAL", "redis.call('BLPOP', 'l', 0)", "0"], not_allowed),
+        (&["EVAL", "redis.call('WATCH', 'l')", "0"], not_allowed),
         (&["EVAL", "redis.call('EVAL', 'return 1', 0)", "0"], not_allowed),
         (&["EVAL", "redis.call('MULTI')", "0"], not_allowed),
         (&["EVAL", "redis.call('GET')", "0"], "Wrong number of args calling Redis command from script"),

@@ -14,7 +14,7 @@ use super::lists::pop_option;
 use super::{Spec, text};
 use crate::data::{EncodingLimits, EventKind, Zset, random_below};
 use crate::engine::Call;
-use crate::resp::{Args, Protocol, Reply, double_text, score_text};
+use crate::resp::{Args, Protocol, Reply, double_text, shortest_text};
 
 /// The commands of this family.
 pub(super) const SPECS: &[Spec] =
@@ -419,7 +419,8 @@ fn reply_members(
 
 fn zscan(call: &mut Call<'_>) -> Outcome {
     scan_members::<Zset>(call, |zset, cursor, options, words| {
-        let score_of = if zset.is_packed() { score_text } else { double_text };
+        // Redis and Valkey still write 17 digits for a large sorted set.
+        let score_of = if zset.is_packed() { shortest_text } else { double_text };
         zset.scan(cursor, options.count, |member, score| {
             if options.matches(member) {
                 words.extend([member.to_vec(), score_of(score).into_bytes()]);

@@ -1,7 +1,10 @@
 //! XCLAIM and XAUTOCLAIM, which give pending entries to another consumer.
 
 use super::ids::{id, range_start};
-use super::{group_to_change, no_key_or_group, propagate_claim, propagate_last_id, reply_entry, reply_id};
+use super::{
+    group_to_change, no_key_or_group, propagate_claim, propagate_last_id, propagate_new_consumer,
+    reply_entry, reply_id,
+};
 use crate::commands::collections::{Outcome, Refusal};
 use crate::commands::text;
 use crate::data::{Entries, EventKind, Group, Pending, StreamEntry, StreamId};
@@ -84,6 +87,17 @@ impl<'a> Claims<'a> {
             }
             // XREADGROUP has delivered this entry on another server.
             None => group.note_delivered(entries, id),
+        }
+    }
+
+    /// Notes that the consumer has asked, if it has got no entry. A repeated claim creates no such
+    /// consumer: its writer either sends that separately, or has not created one.
+    fn see_unserved(&mut self, group: &mut Group) {
+        if let (0, Some(propagation)) = (self.claimed, &mut self.propagation)
+            && group.see_consumer(&self.args[3], self.now)
+        {
+            propagate_new_consumer(propagation, &self.args[1], &self.args[2], &self.args[3]);
+            (self.is_new, self.has_changed) = (true, true);
         }
     }
 
@@ -181,6 +195,7 @@ pub(super) fn xclaim(call: &mut Call<'_>) -> Outcome {
             claims.take(group, entry, request.delivered_ms, request.count.unwrap_or(next));
         }
     }
+    claims.see_unserved(group);
     let claimed = claims.claimed;
     claims.reply.in_front(mark, |reply| reply.array(claimed));
     claims.finish(call.data);
@@ -241,6 +256,7 @@ pub(super) fn xautoclaim(call: &mut Call<'_>) -> Outcome {
         count -= 1;
     }
     let next = next.and_then(|next| group.pending(next).next()).map(|(id, _)| id);
+    claims.see_unserved(group);
     let claimed = claims.claimed;
     claims.reply.in_front(mark, |reply| {
         reply.array(3);

@@ -295,7 +295,7 @@ fn range(call: &mut Call<'_>, back: bool) -> Outcome {
 }
 
 pub(super) fn xsetid(call: &mut Call<'_>) -> Outcome {
-    let args = call.args;
+    let (args, repeats) = (call.args, call.session().repeats);
     let (last_id, mut added, mut max_deleted) = (id(&args[2])?, None, None);
     for i in (3..args.len()).step_by(2) {
         let value = args.get(i + 1).ok_or(text::SYNTAX)?;
@@ -308,7 +308,7 @@ pub(super) fn xsetid(call: &mut Call<'_>) -> Outcome {
         } else if args.is(i, "maxdeletedid") {
             let deleted = id(value)?;
             // A base file of Redis can have such a request, because XSETID can lower the highest id.
-            if last_id < deleted && !call.session().repeats {
+            if last_id < deleted && !repeats {
                 return Err(
                     "The ID specified in XSETID is smaller than the provided max_deleted_entry_id".into()
                 );
@@ -322,6 +322,10 @@ pub(super) fn xsetid(call: &mut Call<'_>) -> Outcome {
         return Err("no such key".into());
     };
     let entries = &mut stream.entries;
+    // A new entry could get the id of a deleted one. Redis 7.0 and older files may ask for that.
+    if last_id < entries.max_deleted() && !repeats {
+        return Err("The ID specified in XSETID is smaller than current max_deleted_entry_id".into());
+    }
     if entries.last().is_some_and(|last| last_id < last.id) {
         return Err("The ID specified in XSETID is smaller than the target stream top item".into());
     }

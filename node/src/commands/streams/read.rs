@@ -40,6 +40,8 @@ impl<'a> Request<'a> {
     fn parse(call: &Call<'a>) -> Result<Self, Refusal> {
         const UNBALANCED: &str =
             "Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.";
+        const UNBALANCED_IN_GROUP: &str =
+            "Unbalanced 'xreadgroup' list of streams: for each stream key an ID or '>' must be specified.";
         let (args, of_group) = (call.args, call.command.full_name == "xreadgroup");
         let (keys, ids) = (args.slice(0, 0), args.slice(0, 0));
         let mut request =
@@ -48,10 +50,6 @@ impl<'a> Request<'a> {
         let streams = loop {
             i += match args.get(i + 1) {
                 Some(time) if args.is(i, "block") => {
-                    if call.session().in_script {
-                        const REFUSED: &[u8] = b" command is not allowed with BLOCK option from scripts";
-                        return Err([&args[0], REFUSED].concat().into());
-                    }
                     let ms = parse_i64(time).ok_or("timeout is not an integer or out of range")?;
                     if ms < 0 {
                         return Err("timeout is negative".into());
@@ -85,7 +83,7 @@ impl<'a> Request<'a> {
             };
         };
         if !streams.len().is_multiple_of(2) {
-            return Err(UNBALANCED.into());
+            return Err(if of_group { UNBALANCED_IN_GROUP } else { UNBALANCED }.into());
         }
         if of_group && request.group.is_none() {
             return Err("Missing GROUP option for XREADGROUP".into());
@@ -127,13 +125,13 @@ impl<'a> Request<'a> {
     }
 
     /// Writes the name of a stream and its entries behind `after`. Returns false if there is nothing.
-    /// `newest` returns the id that must be higher.
+    /// The consumer counts as seen even then, unless the client `has_waited`.
     fn answer(
         &self,
         call: &mut Call<'_>,
         key: &[u8],
         after: StreamId,
-        newest: fn(&Entries) -> StreamId,
+        has_waited: bool,
     ) -> Result<bool, Refusal> {
         let (now, propagation) = (call.data.now_ms, &mut call.control.propagation);
         let Some((name, consumer)) = self.group else {
@@ -146,16 +144,20 @@ impl<'a> Request<'a> {
             return Ok(true);
         };
         let Some((entries, group)) = group_to_change(call.data, key, name)? else { return Ok(false) };
-        if after == NEW && newest(entries) <= group.last_id {
+        let has_answer = after != NEW || newest(entries) > group.last_id;
+        if has_answer {
+            name_head(call.reply, key);
+        } else if has_waited {
             return Ok(false);
         }
-        name_head(call.reply, key);
         let is_new = group.see_consumer(consumer, now);
-        let mut delivered = 0;
-        if after == NEW {
+        let (mut delivered, mut is_recounted) = (0, false);
+        if after != NEW {
+            self.answer_pending(call.reply, entries, group, after, now);
+        } else if has_answer {
             let mark = call.reply.mark();
             for entry in behind(entries, group.last_id).take(self.most()) {
-                group.note_delivered(entries, entry.id);
+                is_recounted |= group.deliver_next(entries, entry.id);
                 if !self.no_ack {
                     group.assign(entry.id, consumer, now, 1);
                     propagate_claim(propagation, key, name, group, entry.id);
@@ -164,13 +166,11 @@ impl<'a> Request<'a> {
                 delivered += 1;
             }
             call.reply.in_front(mark, |reply| reply.array(delivered));
-        } else {
-            self.answer_pending(call.reply, entries, group, after, now);
         }
         if is_new && (self.no_ack || delivered == 0) {
             propagate_new_consumer(propagation, key, name, consumer);
         }
-        if self.no_ack && delivered > 0 {
+        if is_recounted || self.no_ack && delivered > 0 {
             propagate_last_id(propagation, key, name, group);
         }
         if is_new || delivered > 0 {
@@ -179,7 +179,7 @@ impl<'a> Request<'a> {
         if is_new {
             call.data.note(EventKind::Stream, "xgroup-createconsumer", key);
         }
-        Ok(true)
+        Ok(has_answer)
     }
 
     /// Answers entries that are pending for the consumer. Deleted ones have no fields.
@@ -215,6 +215,11 @@ impl<'a> Request<'a> {
     }
 }
 
+/// Returns the id of the last entry that is not deleted.
+fn newest(entries: &Entries) -> StreamId {
+    entries.last().map_or(StreamId::MIN, |entry| entry.id)
+}
+
 /// Returns the entries behind an id.
 fn behind(entries: &Entries, id: StreamId) -> impl Iterator<Item = StreamEntry<'_>> {
     entries.range(id, StreamId::MAX).filter(move |entry| entry.id > id)
@@ -237,12 +242,11 @@ fn name_head(reply: &mut Reply, key: &[u8]) {
 }
 
 pub(super) fn xread(call: &mut Call<'_>) -> Outcome {
-    let newest = |entries: &Entries| entries.last().map_or(StreamId::MIN, |entry| entry.id);
     let request = Request::parse(call)?;
     let positions = request.positions(call)?;
     let (mark, mut found) = (call.reply.mark(), 0);
     for (key, after) in request.keys.iter().zip(&positions) {
-        found += usize::from(request.answer(call, key, *after, newest)?);
+        found += usize::from(request.answer(call, key, *after, false)?);
     }
     if found > 0 {
         call.reply.in_front(mark, |reply| head(reply, found));
@@ -295,7 +299,7 @@ fn try_to_serve(call: &mut Call<'_>, key: &[u8]) -> Result<bool, Refusal> {
         _ => NEW,
     };
     let mark = call.reply.mark();
-    let is_served = request.answer(call, key, after, Entries::last_id)?;
+    let is_served = request.answer(call, key, after, true)?;
     if is_served {
         call.reply.in_front(mark, |reply| head(reply, 1));
     }

@@ -107,11 +107,26 @@ impl Group {
         }
     }
 
+    /// Notes that the next entry is delivered, and counts the deleted entries before it too. Returns
+    /// whether that changes the count. A server that repeats the delivery must be sent the count then,
+    /// because it uses only [`Group::note_delivered`], as the writers of older files did.
+    pub(crate) fn deliver_next(&mut self, entries: &Entries, id: StreamId) -> bool {
+        let may_skip = self.last_id < entries.first_id() || entries.has_gap_from(self.last_id);
+        self.note_delivered(entries, id);
+        let repeated = self.entries_read;
+        if may_skip {
+            self.entries_read = entries.position(id);
+        }
+        self.entries_read != repeated
+    }
+
     /// Returns how many entries the group has not delivered yet, if that is known (t_stream.c
     /// `streamReplyWithCGLag`).
     pub fn lag(&self, entries: &Entries) -> Option<i64> {
         let read = match self.entries_read {
-            _ if entries.added() == 0 => return Some(0),
+            _ if entries.is_empty() => return Some(0),
+            // The count lacks the entries that were trimmed before their delivery.
+            _ if self.last_id < entries.first_id() => entries.position(self.last_id)?,
             Some(read) if !entries.has_gap_from(self.last_id) => read,
             _ => entries.position(self.last_id)?,
         };
