@@ -133,6 +133,9 @@ fn content(node: &mut Peer, kind: &str, key: &[u8]) -> io::Result<Option<Vec<Vec
             other => return Err(node.unexpected(&words, &other)),
         }
     }
+    if kind == "zset" {
+        unify_scores(&mut parts);
+    }
     if ordered {
         return Ok(Some(parts));
     }
@@ -140,6 +143,15 @@ fn content(node: &mut Peer, kind: &str, key: &[u8]) -> io::Result<Option<Vec<Vec
     let mut groups: Vec<&[Vec<u8>]> = parts.chunks(step).collect();
     groups.sort_unstable();
     Ok(Some(groups.concat()))
+}
+
+/// Gives equal scores equal texts. Servers write one score with different numbers of digits.
+fn unify_scores(members_and_scores: &mut [Vec<u8>]) {
+    for text in members_and_scores.iter_mut().skip(1).step_by(2) {
+        if let Ok(score) = String::from_utf8_lossy(text).parse::<f64>() {
+            *text = format!("{score:e}").into_bytes();
+        }
+    }
 }
 
 fn held(node: &mut Peer, kind: String, key: &[u8], dump: &[u8]) -> io::Result<Held> {
@@ -165,6 +177,18 @@ mod tests {
 
     use super::*;
     use crate::admin::reshard::Access;
+
+    #[test]
+    fn scores_are_compared_as_numbers_and_members_as_texts() {
+        let unified = |words: &str| {
+            let mut parts: Vec<Vec<u8>> = words.split(' ').map(Vec::from).collect();
+            unify_scores(&mut parts);
+            parts
+        };
+        assert_eq!(unified("a 0.1 b 100000000000000000"), unified("a 0.10000000000000001 b 1e+17"));
+        assert_ne!(unified("a 0.3"), unified("a 0.30000000000000004"));
+        assert_ne!(unified("0.1 1"), unified("0.10000000000000001 1"));
+    }
 
     #[test]
     fn a_client_may_delete_the_key_between_any_two_requests() -> io::Result<()> {
