@@ -1,7 +1,8 @@
 //! Measures how long it takes to find the slot of a key, and to find its slot and its route. The
-//! keys have 8 to 256 bytes, with and without a hash tag. The baseline is the computation of Redis,
+//! keys are mixes as applications write them, or have one length of 8 to 256 bytes, with and without a
+//! hash tag. The baseline is the computation of Redis,
 //! which looks for a tag and divides a byte at a time. The line `model` reads the owner from the state
-//! of the model, and `hash_and_route` asks the routing table, as a node does.
+//! of the model, and `route` asks the routing table, as a node does.
 //!
 //! Times on a shared machine are noisy, so the comparison that counts is the table at the end of
 //! the run: all functions are timed in turn, and the fastest rounds are compared, because other
@@ -9,6 +10,8 @@
 #![allow(missing_docs, clippy::print_stdout)]
 
 mod common;
+#[path = "common/mixes.rs"]
+mod mixes;
 
 use std::hint::black_box;
 use std::time::{Duration, Instant};
@@ -55,6 +58,26 @@ impl Bytewise {
     }
 }
 
+/// The keys of one row.
+struct Row {
+    /// `plain`, `tagged` or `mix`.
+    kind: &'static str,
+    /// The length of the keys, or the name of the mix.
+    name: String,
+    keys: Vec<Vec<u8>>,
+}
+
+fn rows() -> Vec<Row> {
+    let sized =
+        |kind| SIZES.map(|size| Row { kind, name: size.to_string(), keys: keys(size, kind == "tagged") });
+    let mix = |(at, name): (usize, &str)| Row { kind: "mix", name: name.into(), keys: mixes::mix(at) };
+    ["plain", "tagged"]
+        .into_iter()
+        .flat_map(sized)
+        .chain(mixes::MIXES.into_iter().enumerate().map(mix))
+        .collect()
+}
+
 /// Returns keys of `size` bytes. If `tagged` is true, they have a hash tag of half their length.
 fn keys(size: usize, tagged: bool) -> Vec<Vec<u8>> {
     (0..KEYS)
@@ -70,12 +93,13 @@ fn keys(size: usize, tagged: bool) -> Vec<Vec<u8>> {
         .collect()
 }
 
-/// The state of one of three masters with a third of the slots each, and one slot open.
+/// The state of one of three masters, with one slot open. Clients know where their keys are, so this
+/// master has nearly all slots.
 fn state(config: &Config) -> NodeState {
     let id = |n: u16| NodeId::from_seed(u128::from(n));
     let nodes = (0..3u16).map(|n| {
         let mut slots = SlotSet::new(SLOTS);
-        for s in (n..SLOTS).step_by(3) {
+        for s in (0..SLOTS).filter(|s| (s % 256).saturating_sub(253) == n) {
             slots.insert(Slot::new(s));
         }
         SavedNode {
@@ -105,6 +129,7 @@ fn state(config: &Config) -> NodeState {
     state
 }
 
+#[inline(always)]
 fn route(table: &RouteTable, key: &[u8]) -> Route {
     table.route(RequestKind::default(), [key], |k| key_slot(k), |_| true)
 }
@@ -117,9 +142,12 @@ fn route_in_model(state: &NodeState, key: &[u8]) -> Route {
 }
 
 /// Reports the time for one key, so that the plots have the length of a key on their axis.
-fn measure(group: &mut BenchmarkGroup<'_, WallTime>, name: &str, keys: &[Vec<u8>], f: impl Fn(&[u8]) -> u32) {
-    group.bench_function(BenchmarkId::new(name, keys[0].len()), |b| {
-        b.iter_custom(|rounds| run(keys, rounds, &f) / KEYS as u32);
+fn measure(group: &mut BenchmarkGroup<'_, WallTime>, name: &str, row: &Row, f: impl Fn(&[u8]) -> u32) {
+    group.bench_function(BenchmarkId::new(name, &row.name), |b| {
+        let keys = row.keys.len() as u64;
+        b.iter_custom(|lookups| {
+            run(&row.keys, lookups / keys, &f) + run(&row.keys[..(lookups % keys) as usize], 1, &f)
+        });
     });
 }
 
@@ -128,16 +156,15 @@ fn benches(c: &mut Criterion) {
     let state = state(&config);
     let table = state.route_table(&config);
     let baseline = Bytewise::new();
-    for tagged in [false, true] {
-        let mut group = c.benchmark_group(if tagged { "slot_lookup/tagged" } else { "slot_lookup/plain" });
-        for size in SIZES {
-            let keys = keys(size, tagged);
-            check(&state, &table, &baseline, &keys);
-            group.throughput(Throughput::Bytes(size as u64));
-            measure(&mut group, "hash", &keys, |k| u16::from(key_slot(k)).into());
-            measure(&mut group, "hash_and_route", &keys, |k| (route(&table, k) == Route::Serve).into());
-            measure(&mut group, "bytewise_hash", &keys, |k| baseline.slot(k).into());
-            measure(&mut group, "model", &keys, |k| (route_in_model(&state, k) == Route::Serve).into());
+    for rows in rows().chunk_by(|a, b| a.kind == b.kind) {
+        let mut group = c.benchmark_group(format!("slot_lookup/{}", rows[0].kind));
+        for row in rows {
+            check(&state, &table, &baseline, &row.keys);
+            group.throughput(Throughput::Bytes((row.keys.concat().len() / row.keys.len()) as u64));
+            measure(&mut group, "hash", row, |k| u16::from(key_slot(k)).into());
+            measure(&mut group, "route", row, |k| (route(&table, k) == Route::Serve).into());
+            measure(&mut group, "bytewise", row, |k| baseline.slot(k).into());
+            measure(&mut group, "model", row, |k| (route_in_model(&state, k) == Route::Serve).into());
         }
         group.finish();
     }
@@ -158,30 +185,24 @@ fn compare() {
     let table = state(&config).route_table(&config);
     let baseline = Bytewise::new();
     println!("          ns a key: Redis    slot  faster    slot and route  of it the route");
-    for tagged in [false, true] {
-        for size in SIZES {
-            let keys = keys(size, tagged);
-            let (mut redis, mut slot, mut both) = (Vec::new(), Vec::new(), Vec::new());
-            for _ in 0..201 {
-                redis.push(time(&keys, |k| baseline.slot(k).into()));
-                slot.push(time(&keys, |k| u16::from(key_slot(k)).into()));
-                both.push(time(&keys, |k| (route(&table, k) == Route::Serve).into()));
-            }
-            let [redis, slot, both] =
-                [redis, slot, both].map(|times| times.into_iter().fold(f64::INFINITY, f64::min));
-            let kind = if tagged { "tagged" } else { "plain" };
-            let (faster, route) = (redis / slot, both - slot);
-            println!(
-                "{kind:>6} {size:>4} bytes: {redis:>7.2} {slot:>7.2} {faster:>6.1}x {both:>17.2} {route:>16.2}"
-            );
+    for Row { kind, name, keys } in rows() {
+        let (mut redis, mut slot, mut both) = (Vec::new(), Vec::new(), Vec::new());
+        for _ in 0..201 {
+            redis.push(time(&keys, |k| baseline.slot(k).into()));
+            slot.push(time(&keys, |k| u16::from(key_slot(k)).into()));
+            both.push(time(&keys, |k| (route(&table, k) == Route::Serve).into()));
         }
+        let [redis, slot, both] =
+            [redis, slot, both].map(|times| times.into_iter().fold(f64::INFINITY, f64::min));
+        let (faster, route) = (redis / slot, both - slot);
+        println!("{kind:>6} {name:>10}: {redis:>7.2} {slot:>7.2} {faster:>6.1}x {both:>17.2} {route:>16.2}");
     }
 }
 
 /// Returns the nanoseconds that `f` takes for each key.
 fn time(keys: &[Vec<u8>], f: impl Fn(&[u8]) -> u32) -> f64 {
-    const ROUNDS: u64 = 10;
-    run(keys, ROUNDS, f).as_nanos() as f64 / (ROUNDS * keys.len() as u64) as f64
+    let rounds = (10 * KEYS).div_ceil(keys.len());
+    run(keys, rounds as u64, f).as_nanos() as f64 / (rounds * keys.len()) as f64
 }
 
 /// Returns the time that `f` takes for some rounds over all keys.

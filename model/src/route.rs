@@ -37,6 +37,8 @@ pub struct RouteTable {
     /// Whether every request for a slot that is not open goes to the owner of the slot. That is so
     /// if the cluster state is ok, and this node does not serve reads for a master.
     owner_serves: bool,
+    /// My slots among those. Most requests need only this set, which is a sixteenth of `owners`.
+    served: SlotSet,
     state_ok: bool,
     allow_reads_when_down: bool,
     allow_pubsubshard_when_down: bool,
@@ -108,6 +110,9 @@ impl NodeState {
         let me = self.myself();
         let position = |id: &NodeId| self.index(id).map(|i| i as u16);
         let my_master = me.master.filter(|_| me.is_replica()).and_then(|m| position(&m));
+        let owner_serves = self.state_ok && my_master.is_none();
+        let closed = me.slots.words().iter().zip(open.words()).map(|(mine, open)| mine & !open);
+        let served = SlotSet::from_words(closed.map(|word| if owner_serves { word } else { 0 }).collect());
         RouteTable {
             owners: self.owners.clone(),
             me: self.my_index() as u16,
@@ -122,7 +127,8 @@ impl NodeState {
             migrating: self.migrating.clone(),
             importing: self.importing.clone(),
             awaited_claims: self.awaited_claims(&config.rules).map(|(slot, node)| (slot, node.id)).collect(),
-            owner_serves: self.state_ok && my_master.is_none(),
+            owner_serves,
+            served,
             state_ok: self.state_ok,
             allow_reads_when_down: config.allow_reads_when_down,
             allow_pubsubshard_when_down: config.allow_pubsubshard_when_down,
@@ -149,6 +155,9 @@ impl RouteTable {
         let mut keys = keys.into_iter();
         let Some(first) = keys.next() else { return Route::Serve };
         let slot = slot_of(&first);
+        if self.served.contains(slot) {
+            return if keys.any(|key| slot_of(&key) != slot) { Route::CrossSlot } else { Route::Serve };
+        }
         let owner = self.owners.get(slot.index()).copied().unwrap_or(NO_OWNER);
         if owner == NO_OWNER {
             return self.route_without_owner(slot);
@@ -252,6 +261,7 @@ impl RouteTable {
         self.to_owner(slot, owner)
     }
 
+    #[inline]
     fn to_owner(&self, slot: Slot, owner: u16) -> Route {
         if owner == self.me { Route::Serve } else { Route::Moved(slot, self.nodes[usize::from(owner)].id) }
     }

@@ -72,6 +72,12 @@ fn a_slot_is_that_of_the_hash_tag() {
         agrees(Braced(key))
     }
     crate::seeded::quickcheck(2_000, 100, agrees_on_any as fn(Vec<u8>) -> bool);
+    fn agrees_on_tag(before: Vec<u8>, tag: Vec<u8>, after: Vec<u8>) -> bool {
+        agrees(Braced([&before[..], b"{", &tag, b"}", &after].concat()))
+    }
+    for (tests, size) in [(2_000, 6), (2_000, 20), (300, 300)] {
+        crate::seeded::quickcheck(tests, size, agrees_on_tag as fn(Vec<u8>, Vec<u8>, Vec<u8>) -> bool);
+    }
 }
 
 /// A change of a set.

@@ -73,3 +73,18 @@ fn slots_of_random_keys_of_each_length() {
         assert_eq!(key_slot(&key), slot_by_definition(&key), "{key:?}");
     }
 }
+
+/// The length and the positions of the braces choose the path of the lookup. A position at the end stands
+/// for a missing brace.
+#[test]
+fn slots_with_the_braces_at_each_position() {
+    for length in (0..=42).chain([256]) {
+        let positions = (0..=length).filter(|at| *at <= 42 || *at >= 246);
+        for (open, close) in positions.clone().flat_map(|open| positions.clone().map(move |it| (open, it))) {
+            // These bytes differ from a brace in one bit, or can carry into their neighbour.
+            let mut key = Vec::from_iter(b"z|\xfb\xfd\0\xffy".iter().copied().cycle().take(length + 1));
+            (key[open], key[close]) = (b'{', b'}');
+            assert_eq!(key_slot(&key[..length]), slot_by_definition(&key[..length]), "{key:?}");
+        }
+    }
+}

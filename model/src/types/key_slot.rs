@@ -5,98 +5,160 @@
 //! because powers of `P` have four terms as well: over GF(2), a square is the sum of the squared
 //! terms. So `P^4 = x^64 + x^48 + x^20 + 1`, and a message may be divided by `P^4` first: the
 //! remainder by `P` stays what it is.
+//!
+//! The last word is divided with eight tables, whose lookups do not wait for each other. The words in
+//! which braces are searched are also those that are divided, so most keys are read once. Zeros in front
+//! of a message do not change its CRC. Words are little-endian, except in `append` and `shorten`.
 
 use crate::types::slot::{SLOTS, Slot};
 
 /// The slot of `key` in a cluster of 16384 slots.
 #[inline]
 pub fn key_slot(key: &[u8]) -> Slot {
-    let crc = match untagged(key) {
-        Some(message) => crc_of_word(message),
-        None => crc16(hash_tag(key)),
+    Slot::new(crc_of_key(key) % SLOTS)
+}
+
+#[inline(always)]
+fn crc_of_key(key: &[u8]) -> u16 {
+    let after = match (key, key.first_chunk(), key.last_chunk()) {
+        ([b'{', after @ ..], ..) => after,
+        (_, Some(first), Some(last)) => {
+            let (first, last) = (u64::from_le_bytes(*first), u64::from_le_bytes(*last));
+            match find_in_word(first, b'{') {
+                Some(open) => &key[open + 1..],
+                None if key.len() == 8 => return crc_of_one(first),
+                None if key.len() > 16 || matches(last, b'{') != 0 => return crc_of_long_key(key, first),
+                None => return crc_of_two(prefix(first, key.len() - 8), last),
+            }
+        }
+        _ => match key.iter().position(|&b| b == b'{') {
+            Some(open) => &key[open + 1..],
+            None => return crc_of_bytes(key),
+        },
     };
-    Slot::new(crc % SLOTS)
+    crc_of_tag(key, after)
+}
+
+/// Handles a key of more than eight bytes whose `first` word has no brace.
+fn crc_of_long_key(key: &[u8], first: u64) -> u16 {
+    if key.len() >= IN_BLOCKS {
+        return crc16(hash_tag(key));
+    }
+    let (head, mut words) = key.as_rchunks();
+    let mut message = prefix(first, head.len()).swap_bytes();
+    while let [word, later @ ..] = words {
+        if let Some(open) = find_in_word(u64::from_le_bytes(*word), b'{') {
+            return crc_of_tag(key, &words.as_flattened()[open + 1..]);
+        }
+        (message, words) = (append(message, u64::from_be_bytes(*word)), later);
+    }
+    crc_of_one(message.swap_bytes())
+}
+
+/// Handles a key with these bytes `after` its first `{`.
+#[inline(always)]
+fn crc_of_tag(key: &[u8], after: &[u8]) -> u16 {
+    let first = match (after, after.first_chunk(), key.last_chunk()) {
+        ([] | [_] | [b'}', ..], ..) => return crc16(key),
+        (&[a, b'}', ..], ..) => return crc_of_bytes(&[a]),
+        (&[a, b, b'}', ..], ..) => return crc_of_bytes(&[a, b]),
+        (&[a, b, c, b'}', ..], ..) => return crc_of_bytes(&[a, b, c]),
+        (_, Some(first), _) => u64::from_le_bytes(*first),
+        (_, None, Some(last)) => u64::from_le_bytes(*last) >> (64 - 8 * after.len()),
+        (_, None, None) => return crc_of_bytes(tag_in(key, after)),
+    };
+    if let Some(len) = find_in_word(first, b'}') {
+        return crc_of_one(prefix(first, len));
+    }
+    // The second word overlaps the first one if the key ends before it.
+    let near = &after[..after.len().min(16)];
+    if let Some(second) = near.last_chunk()
+        && let Some(close) = find_in_word(u64::from_le_bytes(*second), b'}')
+        && let Some((head, last)) = near[..near.len() - 8 + close].split_last_chunk()
+    {
+        return crc_of_two(prefix(first, head.len()), u64::from_le_bytes(*last));
+    }
+    crc16(tag_in(key, after))
 }
 
 /// The part of `key` that is hashed: between the first `{` and the next `}` when that is not empty,
 /// else the whole key.
 pub fn hash_tag(key: &[u8]) -> &[u8] {
-    let rest = if key.len() > 16 { from_brace_on(key) } else { key };
-    let Some(open) = find(rest, b'{') else { return key };
-    let after = &rest[open + 1..];
-    match find(after, b'}') {
-        Some(len) if len > 0 => &after[..len],
-        _ => key,
-    }
+    find(key, b'{').map_or(key, |open| tag_in(key, &key[open + 1..]))
 }
 
-/// A word in which each byte is 1.
-const ONES: u64 = u64::MAX / 0xff;
+fn tag_in<'k>(key: &'k [u8], after: &'k [u8]) -> &'k [u8] {
+    find(after, b'}').filter(|len| *len > 0).map_or(key, |len| &after[..len])
+}
 
-/// Returns the first position of a byte. Looks at eight bytes at once.
+/// Returns the first position of a byte.
+#[inline]
 fn find(bytes: &[u8], wanted: u8) -> Option<usize> {
-    let (words, rest) = bytes.as_chunks();
-    for (i, word) in words.iter().enumerate() {
-        let differs = u64::from_le_bytes(*word) ^ (ONES * u64::from(wanted));
-        // The lowest bit that is set here belongs to the first byte of `differs` that is zero.
-        let equal = differs.wrapping_sub(ONES) & !differs & (ONES * 0x80);
-        if equal != 0 {
-            return Some(8 * i + equal.trailing_zeros() as usize / 8);
-        }
-    }
-    rest.iter().position(|&b| b == wanted).map(|at| 8 * words.len() + at)
+    let Some(last) = bytes.last_chunk() else { return bytes.iter().position(|&b| b == wanted) };
+    // The compiler compares such a block with vector instructions.
+    let lacks = |block: &&[u8; 32]| !block.iter().fold(false, |has, &b| has | (b == wanted));
+    let skipped = 32 * bytes.as_chunks().0.iter().take_while(lacks).count();
+    let find_at = |at: usize, word: &[u8; 8]| Some(at + find_in_word(u64::from_le_bytes(*word), wanted)?);
+    let mut words = bytes[skipped..].as_chunks().0.iter().enumerate();
+    words.find_map(|(n, word)| find_at(skipped + 8 * n, word)).or_else(|| find_at(bytes.len() - 8, last))
 }
 
-/// Skips words at the start of a long key that have no brace.
-fn from_brace_on(key: &[u8]) -> &[u8] {
-    let (words, _) = key.as_chunks();
-    let without = words.iter().take_while(|word| !may_have_brace(u64::from_ne_bytes(**word))).count();
-    &key[8 * without..]
+#[inline]
+fn find_in_word(word: u64, wanted: u8) -> Option<usize> {
+    let found = matches(word, wanted);
+    (found != 0).then_some(found.trailing_zeros() as usize / 8)
 }
+
+/// Returns a word whose lowest set bit is in the first byte with this value, or 0 if there is none.
+#[inline]
+fn matches(word: u64, wanted: u8) -> u64 {
+    const ONES: u64 = u64::MAX / 0xff;
+    let differs = word ^ (ONES * u64::from(wanted));
+    differs.wrapping_sub(ONES) & !differs & (ONES * 0x80)
+}
+
+/// Returns the first `len` bytes of a word, with zeros in front of them.
+#[inline]
+fn prefix(word: u64, len: usize) -> u64 {
+    word.unbounded_shl(64u32.wrapping_sub((len as u32).wrapping_mul(8)))
+}
+
+/// A message of this length or more is divided in blocks.
+const IN_BLOCKS: usize = 256;
 
 /// CRC16/XMODEM: polynomial 0x1021, initial value 0, no reflection, no final xor.
 pub fn crc16(bytes: &[u8]) -> u16 {
     match bytes.len() {
-        0..4 => bytes.iter().fold(0, |crc, &b| (crc << 8) ^ BYTES[usize::from((crc >> 8) as u8 ^ b)]),
-        4..256 => crc_of_word(shorten(bytes)),
-        _ => crc_of_word(shorten_blocks(bytes)),
+        0..4 => crc_of_bytes(bytes),
+        4..IN_BLOCKS => crc_of_one(shorten(bytes).swap_bytes()),
+        _ => crc_of_one(shorten_blocks(bytes).swap_bytes()),
     }
 }
 
-/// The CRC of each byte.
-static BYTES: [u16; 256] = {
-    let mut table = [0; 256];
-    let mut byte = 0;
-    while byte < 256 {
-        table[byte] = crc_of_word(byte as u64);
-        byte += 1;
+/// `TABLES[n][b]` is the CRC of the byte `b` and `n` zeros behind it.
+static TABLES: [[u16; 256]; 8] = {
+    let (mut tables, mut at) = ([[0; 256]; 8], 0);
+    while at < 8 * 256 {
+        tables[at / 256][at % 256] = crc_of_word(((at % 256) as u64) << (8 * (at / 256)));
+        at += 1;
     }
-    table
+    tables
 };
 
-/// Returns a key of 8 to 16 bytes as a message of one word with the same CRC, unless it may have a
-/// hash tag. Most keys are such keys.
+/// Returns the CRC of up to eight bytes.
 #[inline]
-fn untagged(key: &[u8]) -> Option<u64> {
-    if let Ok(word) = key.try_into() {
-        let word = u64::from_be_bytes(word);
-        return (!may_have_brace(word)).then_some(word);
-    }
-    if key.len() > 16 {
-        return None;
-    }
-    // The first and the last eight bytes overlap, unless the key has 16.
-    let (first, last) = (u64::from_be_bytes(*key.first_chunk()?), u64::from_be_bytes(*key.last_chunk()?));
-    let plain = !may_have_brace(first) && !may_have_brace(last);
-    plain.then(|| append(first >> (8 * (16 - key.len())), last))
+fn crc_of_bytes(bytes: &[u8]) -> u16 {
+    bytes.iter().rev().zip(&TABLES).fold(0, |crc, (&b, table)| crc ^ table[usize::from(b)])
 }
 
-/// Whether `word` may contain a `{`. It misses none, and also reports most of the greater bytes.
 #[inline]
-fn may_have_brace(word: u64) -> bool {
-    // The sum sets the highest bit of each byte from 0x7b to 0xfa. Only greater bytes carry into
-    // the next one.
-    word.wrapping_add(ONES * (0x80 - b'{' as u64)) & (ONES * 0x80) != 0
+fn crc_of_one(word: u64) -> u16 {
+    crc_of_bytes(&word.to_le_bytes())
+}
+
+#[inline]
+fn crc_of_two(first: u64, second: u64) -> u16 {
+    crc_of_one(append(first.swap_bytes(), second.swap_bytes()).swap_bytes())
 }
 
 /// Returns the remainder of a message by `P^4`.

@@ -92,6 +92,7 @@ impl SlotSet {
     }
 
     /// Whether `slot` is in the set. A slot beyond the capacity is not.
+    #[inline]
     pub fn contains(&self, slot: Slot) -> bool {
         let i = slot.index();
         self.words.get(i / 64).is_some_and(|w| w >> (i % 64) & 1 == 1)
