@@ -13,12 +13,12 @@ use slotproof_model::migrate::{AfterFailure, AfterReply, Failure, Request, Trans
 
 use super::{Spec, text};
 use crate::config::key;
-use crate::data::EventKind;
+use crate::data::{EventKind, Outline};
 use crate::engine::Call;
 use crate::net::tls::{is_tls_error, log_failure};
-use crate::net::{CachedSocket, Client, Dialer, is_timeout, line};
+use crate::net::{BlockingConnection, CachedSocket, Client, Dialer, Found, is_timeout, line};
 use crate::rdb::{Dialect, dump_in, has_expiring_fields};
-use crate::resp::{Args, Reply, parse_i64};
+use crate::resp::{Args, parse_i64, write_request};
 
 /// The commands of this family.
 pub(super) const SPECS: &[Spec] =
@@ -31,6 +31,10 @@ pub(super) const SPECS: &[Spec] =
 const MAX_LINE: usize = 64 * 1024;
 /// The number of bytes of the target's error that the client gets.
 const MAX_ERROR: usize = 512;
+/// The requests leave in pieces of about this number of bytes, so the target works while the next are encoded.
+const PIECE: usize = 16 * 1024;
+/// A shorter string is not compressed. That would take longer than all other work for its key.
+const LEAST_COMPRESSED: usize = 512;
 
 /// Asks which form of hashes with expiring fields the target reads. A server that knows this command
 /// reads that of Valkey. The request lacks its arguments, so it changes nothing and needs no rights.
@@ -47,6 +51,8 @@ struct Order<'a> {
     /// AUTH with a password, or with a user and a password.
     auth: Vec<&'a [u8]>,
     keys: Vec<&'a [u8]>,
+    /// Whether a key is a hash with expiring fields.
+    needs_dialect: bool,
 }
 
 fn migrate(call: &mut Call<'_>) {
@@ -55,7 +61,9 @@ fn migrate(call: &mut Call<'_>) {
         Ok(order) => order,
         Err(e) => return call.reply.error(e),
     };
-    order.keys.retain(|key| call.data.read(key).is_some());
+    order.keys.retain(|key| {
+        call.data.read(key).inspect(|it| order.needs_dialect |= has_expiring_fields(*it)).is_some()
+    });
     if order.keys.is_empty() {
         return call.reply.status("NOKEY");
     }
@@ -109,6 +117,7 @@ fn parse(args: Args<'_>) -> Result<Order<'_>, &'static str> {
         replace,
         auth,
         keys: keys.unwrap_or_else(|| args.from(3).iter().take(1).collect()),
+        needs_dialect: false,
     })
 }
 
@@ -157,32 +166,20 @@ fn attempt(
     let read = |e| Failure::Read { timed_out: timed_out(e) };
     let mut client = Client::new(&mut socket.stream);
     let mut dialect = Dialect::default();
-    let db = call.data.db();
-    if order
-        .keys
-        .iter()
-        .any(|key| db.get_even_expired(key).is_some_and(|(value, _)| has_expiring_fields(value)))
-    {
+    if order.needs_dialect {
         // Valkey answers nothing but NOAUTH before the login.
         let login = &[Request::Auth][..usize::from(!order.auth.is_empty())];
-        let bytes = [&encode(call, order, login, dialect)[..], DIALECT_PROBE].concat();
-        client.write_within(&bytes, order.timeout).map_err(write)?;
+        send(call, order, login, dialect, &mut client).map_err(write)?;
+        client.write_within(DIALECT_PROBE, order.timeout).map_err(write)?;
         for _ in 0..=login.len() {
             let line = client.read_within(order.timeout, |bytes| line(bytes, MAX_LINE)).map_err(read)?;
             let is_known = line.starts_with(b"-ERR wrong number of arguments");
             dialect = if is_known { Dialect::Valkey } else { Dialect::Redis };
         }
     }
-    let bytes = encode(call, order, &requests, dialect);
-    client.write_within(&bytes, order.timeout).map_err(write)?;
-    drop(bytes);
+    send(call, order, &requests, dialect, &mut client).map_err(write)?;
     for _ in 0..requests.len() {
-        let line = client.read_within(order.timeout, |bytes| line(bytes, MAX_LINE)).map_err(read)?;
-        let (reply, speaks_resp) = match &line[..] {
-            [b'+', ..] => (Ok(()), true),
-            [b'-', text @ ..] => (Err(error_text(text)), true),
-            line => (Err(error_text(line)), false),
-        };
+        let (reply, speaks_resp) = client.read_within(order.timeout, status).map_err(read)?;
         let after = transfer.on_reply(reply.as_ref().copied().map_err(String::as_str));
         if !speaks_resp {
             // The target is not a Redis server, so its next lines mean nothing either.
@@ -205,47 +202,57 @@ fn attempt(
     Ok(())
 }
 
+/// Reads a status or an error, and whether it has the form of RESP.
+fn status(bytes: &[u8]) -> Found<(Result<(), String>, bool)> {
+    const OK: &[u8] = b"+OK\r\n";
+    if bytes.starts_with(OK) {
+        return Ok(Some(((Ok(()), true), OK.len())));
+    }
+    Ok(line(bytes, MAX_LINE)?.map(|(line, len)| match &line[..] {
+        [b'+', ..] => ((Ok(()), true), len),
+        [b'-', text @ ..] => ((Err(error_text(text)), true), len),
+        line => ((Err(error_text(line)), false), len),
+    }))
+}
+
 /// Returns the part of the target's error that the client gets.
 fn error_text(text: &[u8]) -> String {
     String::from_utf8_lossy(&text[..text.len().min(MAX_ERROR)]).into_owned()
 }
 
-fn encode(call: &mut Call<'_>, order: &Order<'_>, requests: &[Request], dialect: Dialect) -> Vec<u8> {
-    // Requests are arrays of bulk strings, so the writer of replies can write them.
-    let mut out = Reply::default();
-    let restore = if call.control.cluster_enabled() { "RESTORE-ASKING" } else { "RESTORE" };
+fn send(
+    call: &mut Call<'_>,
+    order: &Order<'_>,
+    requests: &[Request],
+    dialect: Dialect,
+    client: &mut Client<&mut BlockingConnection>,
+) -> io::Result<()> {
+    let (mut out, mut payload, mut digits) = (Vec::with_capacity(2 * PIECE), Vec::new(), itoa::Buffer::new());
+    let restore: &[u8] = if call.control.cluster_enabled() { b"RESTORE-ASKING" } else { b"RESTORE" };
     let (compress, limits) = (call.control.config.yes(key::RDBCOMPRESSION), call.data.encoding_limits);
     call.server().tick();
     let now = call.data.now_ms;
     let db = call.data.db();
     for request in requests {
         match request {
-            Request::Auth => {
-                out.array(1 + order.auth.len());
-                out.bulk("AUTH");
-                order.auth.iter().for_each(|word| out.bulk(word));
-            }
-            Request::Select => {
-                out.array(2);
-                out.bulk("SELECT");
-                out.bulk_int(order.db);
-            }
+            Request::Auth => write_request(&mut out, [&[&b"AUTH"[..]], &order.auth[..]].concat().iter()),
+            Request::Select => write_request(&mut out, ["SELECT", digits.format(order.db)].iter()),
             Request::Restore(i) => {
                 let key = order.keys[*i];
                 // The keys existed when the command began, and no other command has run since. A
                 // key that has expired in between is sent with a remaining time of 1 ms.
                 let Some((value, expiry)) = db.get_even_expired(key) else { continue };
-                let ttl = expiry.map_or(0, |when| (when - now).max(1));
-                out.array(4 + usize::from(order.replace));
-                out.bulk(restore);
-                out.bulk(key);
-                out.bulk_int(ttl);
-                out.bulk(dump_in(dialect, value, compress, &limits));
-                if order.replace {
-                    out.bulk("REPLACE");
-                }
+                let ttl = digits.format(expiry.map_or(0, |when| (when - now).max(1)));
+                let is_short = matches!(Outline::of(value), Outline::Str(len) if len < LEAST_COMPRESSED);
+                payload = dump_in(dialect, value, compress && !is_short, &limits, payload);
+                let words = [restore, key, ttl.as_bytes(), &payload, b"REPLACE"];
+                write_request(&mut out, words[..4 + usize::from(order.replace)].iter());
             }
         }
+        if out.len() >= PIECE {
+            client.write_within(&out, order.timeout)?;
+            out.clear();
+        }
     }
-    out.into_bytes()
+    client.write_within(&out, order.timeout)
 }

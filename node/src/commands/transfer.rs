@@ -121,7 +121,7 @@ fn restore(call: &mut Call<'_>) {
                 _ => false,
             };
             let db = call.data.db();
-            let is_new = !db.delete_replaced(&args[1], now);
+            let is_new = !(replace && db.delete_replaced(&args[1], now));
             db.set(&args[1], value, expiry, now);
             db.set_used(&args[1], idle, freq, now);
             db.note(EventKind::Generic, "restore", &args[1]);

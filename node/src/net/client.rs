@@ -210,11 +210,12 @@ impl Client<&mut BlockingConnection> {
         limit: Duration,
         reader: impl Fn(&[u8]) -> Found<T>,
     ) -> io::Result<T> {
-        let begun = Instant::now();
+        let mut waits_since = None;
         loop {
             if let Some(value) = self.take(&reader)? {
                 return Ok(value);
             }
+            let begun = *waits_since.get_or_insert_with(Instant::now);
             self.compact();
             let mut piece = [0; 16 * 1024];
             let len = moved(self.connection.read_within(&mut piece, begun, limit), ErrorKind::UnexpectedEof)?;

@@ -22,7 +22,7 @@ use socket2::{SockRef, TcpKeepalive};
 pub use blocking::BlockingConnection;
 pub(crate) use cache::CachedSocket;
 pub use cache::SocketCache;
-pub(crate) use client::{Client, Login, line};
+pub(crate) use client::{Client, Found, Login, line};
 pub(crate) use connection::{Connection, handshake, polled};
 pub(crate) use dial::Dialer;
 pub(crate) use listen::{Listener, SocketFile, accept_now, bind_unix};

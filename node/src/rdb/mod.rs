@@ -135,17 +135,19 @@ impl std::error::Error for BadPayload {}
 /// Returns the payload of a value. `compress` is `rdbcompression`. The value is compressed only as
 /// far as [`restore`] accepts it, so that every value can be moved.
 pub fn dump<'a>(value: impl Into<ValueRef<'a>>, compress: bool, limits: &EncodingLimits) -> Vec<u8> {
-    dump_in(Dialect::default(), value.into(), compress, limits)
+    dump_in(Dialect::default(), value.into(), compress, limits, Vec::new())
 }
 
 /// Like [`dump`], with the form that a hash with expiring fields gets.
+/// It uses the memory of `buffer`.
 pub(crate) fn dump_in(
     dialect: Dialect,
     value: ValueRef<'_>,
     compress: bool,
     limits: &EncodingLimits,
+    buffer: Vec<u8>,
 ) -> Vec<u8> {
-    dump_folded(value, compress, limits, UNFOLDED_LEAST, dialect)
+    dump_folded(value, compress, limits, UNFOLDED_LEAST, dialect, buffer)
 }
 
 /// Returns the payload of a hash without the expiry of its fields, which every server reads.
@@ -169,8 +171,10 @@ fn dump_folded(
     limits: &EncodingLimits,
     folded: usize,
     dialect: Dialect,
+    mut bytes: Vec<u8>,
 ) -> Vec<u8> {
-    let mut output = write::Output { bytes: Vec::new(), compress, limits, key: None, folded, dialect };
+    bytes.clear();
+    let mut output = write::Output { bytes, compress, limits, key: None, folded, dialect };
     output.value(value);
     sealed_as(if has_expiring_fields(value) { dialect.version() } else { RDB_VERSION }, output.bytes)
 }
@@ -519,7 +523,7 @@ mod tests {
         (1..100).for_each(|seq| add_entry(&mut stream, 0, seq, &[b"f", &b"x".repeat(3000)]));
         let (hash, list, set) = (hash.into_value(), list.into_value(), set.into_value());
         for value in [hash, list, set, zset.into_value(), stream.into_value()] {
-            let large = dump_folded((&value).into(), true, &limits, 0, Dialect::default());
+            let large = dump_folded((&value).into(), true, &limits, 0, Dialect::default(), Vec::new());
             let budget = UNFOLDED * large.len();
             assert_eq!(restore_within(&large, &limits, budget).as_ref(), Ok(&value), "{}", value.type_name());
             let small = super::dump(&value, true, &limits);
