@@ -1,5 +1,5 @@
 //! Measures the hand-over of a slot between two real nodes, in keys per second. The slot has 100 to 10,000
-//! keys with values of 64 bytes.
+//! keys with values of 64 bytes, or 100 keys with longer values. Redis and Valkey use their atomic migrations.
 //!
 //! The model runs the same job, from the states that the nodes show. After each run the nodes must agree
 //! with it about the owner of the slot, its config epoch, and the node that has deleted its keys.
@@ -7,17 +7,19 @@
 #![allow(missing_docs)]
 
 mod common;
+#[path = "common/servers.rs"]
+mod servers;
 
 use std::collections::VecDeque;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use criterion::{
-    AxisScale, BatchSize, BenchmarkId, Criterion, PlotConfiguration, Throughput, criterion_group,
-};
+use criterion::{BatchSize, BenchmarkId, Criterion, criterion_group};
 use slotproof::admin::resp::Value;
-use slotproof::lab::cluster::{Cluster, Node, PATIENCE, Program, wait_for};
+use slotproof::lab::cluster::{Cluster, Node, PATIENCE, Program};
 use slotproof_model::migration::{JobCommand, JobEffect, JobInput, Message};
+use slotproof_model::recipe::Atomic;
+use slotproof_model::shard::info_field;
 use slotproof_model::{
     Body, Config, Dice, Effect, Effects, Heartbeat, Input, Keyspace, Link, NodeState, Receipt, Rules, Slot,
     Timer, key_slot, nodes_conf,
@@ -117,82 +119,122 @@ fn predict(states: &mut [NodeState; 2], config: &Config, keys: u64) -> [View; 2]
     [0, 1].map(|at| view(&states[at], held[at].0))
 }
 
-/// Moves the slot with this number of keys from the first node to the second. Returns the time until
-/// the target serves it.
-fn round(nodes: [&Node; 2], keys: u64) -> Duration {
-    let (config, number, to) = (config(), slot().to_string(), nodes[1].id().expect("a name"));
-    let words = move_to(&to);
-    let predicted = predict(&mut nodes.map(|node| started(node, &config)), &config, keys);
-    assert_eq!(
-        predicted.each_ref().map(|(owner, _, keys)| (owner, *keys)),
-        [(&to, 0), (&to, keys)],
-        "the model"
-    );
-
-    let [mut source, mut target] = nodes.map(|node| node.connect().expect("a connection"));
-    let begun = Instant::now();
-    source.ask(&words).expect("a job");
-    while matches!(target.call(&["EXISTS", TAG]).expect("a reply"), Value::Error(_)) {
-        assert!(begun.elapsed() < PATIENCE, "{:?}", nodes[0].ask("CLUSTER GETSLOTMIGRATIONS"));
-        std::thread::sleep(Duration::from_micros(100));
-    }
-    let took = begun.elapsed();
-
-    let count = |node: &Node| match node.ask(&format!("CLUSTER COUNTKEYSINSLOT {number}")) {
+fn count(node: &Node) -> u64 {
+    match node.ask(&format!("CLUSTER COUNTKEYSINSLOT {}", slot())) {
         Ok(Value::Int(keys)) => keys.unsigned_abs(),
         other => panic!("no count: {other:?}"),
-    };
-    wait_for("the source has deleted its keys", || Ok(count(nodes[0]) == 0)).expect("a release");
-    assert_eq!(nodes.map(|node| view(&state(node, &config), count(node))), predicted);
-    // The slot can move back when both nodes have forgotten this job.
-    let Ok(Value::Array(jobs)) = source.ask(&["CLUSTER", "GETSLOTMIGRATIONS"]) else { panic!("no jobs") };
-    let Some(Value::Array(fields)) = jobs.first() else { panic!("no job") };
-    let name = fields[1].text().expect("the name is the first field");
-    let has_record = |node: &&Node| {
-        std::fs::read_to_string(node.dir.join("nodes.conf")).is_ok_and(|text| text.contains(&name))
-    };
-    wait_for("the records are gone", || Ok(!nodes.iter().any(has_record))).expect("no records");
-    took
+    }
+}
+
+/// Two masters of one server, between which the slot moves there and back.
+struct Pair {
+    name: &'static str,
+    cluster: Cluster,
+    atomic: Atomic,
+    owner: usize,
+}
+
+impl Pair {
+    /// Returns `None` if the server has no atomic migration.
+    fn start((name, program): (&'static str, Program)) -> Option<Self> {
+        let cluster = Cluster::start(2, &program, &[], false).expect("two nodes");
+        let knows = |request| cluster.nodes[0].ask(request).is_ok();
+        let atomic = match program {
+            Program::Slotproof(..) => Atomic::HandOver,
+            _ if knows("CLUSTER GETSLOTMIGRATIONS") => Atomic::Valkey,
+            _ if knows("CLUSTER MIGRATION STATUS ALL") => Atomic::Redis,
+            _ => {
+                eprintln!("{name} is left out: this version has no atomic migration");
+                return None;
+            }
+        };
+        cluster.form(2).expect("a cluster");
+        Some(Self { name, cluster, atomic, owner: usize::from(u16::from(slot()) >= 8192) })
+    }
+
+    /// Returns the owner of the slot, and the other node.
+    fn nodes(&self) -> [&Node; 2] {
+        [&self.cluster.nodes[self.owner], &self.cluster.nodes[1 - self.owner]]
+    }
+
+    fn fill(&self, load: servers::Load) {
+        let (mut request, value) = (vec!["MSET".to_string()], load.value());
+        request.extend((0..load.keys).flat_map(|n| [format!("{TAG}{n}"), value.clone()]));
+        let mut owner = self.nodes()[0].connect().expect("a connection");
+        owner.ask(&["FLUSHALL"]).and_then(|_| owner.ask(&request)).expect("the keys");
+    }
+
+    /// Moves the slot with this number of keys, and compares a hand-over with the model.
+    fn round(&mut self, keys: u64) -> Duration {
+        let (config, nodes) = (config(), self.nodes());
+        let predicted = (self.atomic == Atomic::HandOver)
+            .then(|| predict(&mut nodes.map(|node| started(node, &config)), &config, keys));
+        let took = self.move_slot();
+        assert_eq!(count(nodes[1]), keys, "the keys at the target");
+        if let Some(predicted) = predicted {
+            assert_eq!(predicted[1].0, nodes[1].id().expect("a name"), "the owner in the model");
+            assert_eq!(nodes.map(|node| view(&state(node, &config), count(node))), predicted);
+        }
+        self.owner = 1 - self.owner;
+        took
+    }
+
+    /// Returns the time until the target serves the slot. Then it waits until both nodes are at rest.
+    fn move_slot(&self) -> Duration {
+        let nodes = self.nodes();
+        let start = self.atomic.start(&format!("{0} {0}", slot()), &nodes[1].id().expect("a name"));
+        let mut at = nodes.map(|node| node.connect().expect("a connection"));
+        let words = Vec::from_iter(["CLUSTER"].into_iter().chain(start.split(' ')));
+        let begun = Instant::now();
+        at[usize::from(self.atomic == Atomic::Redis)].ask(&words).expect("a job");
+        while matches!(at[1].call(&["EXISTS", TAG]).expect("a reply"), Value::Error(_)) {
+            assert!(begun.elapsed() < PATIENCE, "the job of {} does not end", self.name);
+            std::thread::sleep(Duration::from_micros(100));
+        }
+        let took = begun.elapsed();
+        let is_at_rest = |node: &Node| {
+            let text = |request| node.ask(request).map(|reply| reply.text().unwrap_or_default());
+            let info = text("INFO cluster")? + &text("CLUSTER INFO")?;
+            let counters = [
+                "handover_records",
+                "cluster_slot_migration_active_tasks",
+                "cluster_slot_migration_active_trim_running",
+            ];
+            Ok(counters.iter().all(|name| info_field(&info, name).is_none_or(|count| count == "0")))
+        };
+        self.cluster.wait_settled().expect("one owner");
+        self.cluster
+            .wait("the job is over", |it| Ok(count(nodes[0]) == 0 && it.all(is_at_rest)?))
+            .expect("an end");
+        took
+    }
 }
 
 fn benches(c: &mut Criterion) {
-    let program =
-        Program::Slotproof(std::env::current_exe().expect("a bench has a path"), vec!["node".into()]);
-    let mut group = c.benchmark_group("handover");
-    group.plot_config(PlotConfiguration::default().summary_scale(AxisScale::Logarithmic));
-    // A round waits much longer for the nodes to forget it than it measures.
-    group.sampling_mode(criterion::SamplingMode::Flat);
-    for keys in [100, 1000, 10_000] {
-        let cluster = Cluster::start(2, &program, &[], false).expect("two nodes");
-        cluster.form(2).expect("a cluster");
-        let mut nodes = [&cluster.nodes[0], &cluster.nodes[1]];
-        if u16::from(slot()) >= 8192 {
-            nodes.reverse();
-        }
-        let mut request = vec!["MSET".to_string()];
-        request.extend((0..keys).flat_map(|n| [format!("{TAG}{n}"), "v".repeat(64)]));
-        nodes[0].connect().and_then(|mut source| source.ask(&request)).expect("the keys");
-        group.throughput(Throughput::Elements(keys));
-        group.bench_function(BenchmarkId::new("keys_of_64_bytes", keys), |b| {
-            b.iter_custom(|rounds| {
-                let there_or_back = |_| {
-                    let took = round(nodes, keys);
-                    nodes.reverse();
-                    took
-                };
-                (0..rounds).map(there_or_back).sum()
+    let mut pairs = Vec::from_iter(servers::installed().into_iter().filter_map(Pair::start));
+    servers::groups(c, "handover", [100, 1000, 10_000], |group, load, has_model| {
+        let keys = load.keys as u64;
+        for pair in &mut pairs {
+            pair.fill(load);
+            group.bench_function(BenchmarkId::new(pair.name, load.parameter), |b| {
+                b.iter_custom(|rounds| (0..rounds).map(|_| pair.round(keys)).sum());
             });
-        });
-        let config = config();
-        let states = nodes.map(|node| started(node, &config));
-        group.bench_function(BenchmarkId::new("model", keys), |b| {
-            b.iter_batched_ref(|| states.clone(), |it| predict(it, &config, keys), BatchSize::PerIteration);
-        });
-    }
-    group.finish();
+        }
+        if has_model {
+            let config = config();
+            let states = pairs[0].nodes().map(|node| started(node, &config));
+            group.bench_function(BenchmarkId::new("model", keys), |b| {
+                b.iter_batched_ref(
+                    || states.clone(),
+                    |it| predict(it, &config, keys),
+                    BatchSize::PerIteration,
+                );
+            });
+        }
+    });
 }
 
-criterion_group!(name = handover; config = common::settings(10, 4); targets = benches);
+criterion_group!(name = handover; config = common::settings(10, 2); targets = benches);
 /// Runs the benchmark, or a server if the first argument is `node`. The benchmark starts its nodes
 /// that way.
 fn main() -> ExitCode {

@@ -1,18 +1,21 @@
-//! Measures MIGRATE between two real nodes, in keys per second. A call has 10, 100 or 1000 keys
-//! with values of 64 bytes.
+//! Measures MIGRATE between two real nodes of Slotproof, Redis and Valkey. A call has 10, 100 or 1000 keys
+//! with values of 64 bytes, or 100 keys with longer values.
 //!
-//! After each run, every key must be at the target. The model executes the same commands, and the
-//! nodes must agree with it about the owner of the slot. The line `model` has only the decisions of
+//! After each call, every key must be at the target. The model executes the commands that open and close the
+//! slot, and Slotproof must agree with it about the owner. The line `model` has only the decisions of
 //! MIGRATE, without values and sockets.
 #![allow(missing_docs)]
 
 mod common;
+#[path = "common/servers.rs"]
+mod servers;
 
 use std::hint::black_box;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use criterion::{AxisScale, BenchmarkId, Criterion, PlotConfiguration, Throughput, criterion_group};
+use criterion::{BenchmarkId, Criterion, criterion_group};
+use servers::Load;
 use slotproof::admin::resp::{Connection, Value};
 use slotproof::lab::cluster::{Cluster, Program};
 use slotproof_model::migrate::{AfterReply, Transfer};
@@ -25,119 +28,83 @@ static ALLOCATOR: slotproof_node::memory::Counting = slotproof_node::memory::Cou
 /// All keys have this hash tag, so they are in one slot.
 const TAG: &str = "{bench}";
 
+/// Two masters, between which the slot is open. Each array begins with the source.
 struct Pair {
-    cluster: Cluster,
+    _cluster: Cluster,
     at: [Connection; 2],
     ids: [String; 2],
-    slot: u16,
+    target_port: String,
+    /// The states that the model predicts. Absent for another server than Slotproof.
+    predicted: Option<[NodeState; 2]>,
+}
+
+fn slot() -> Slot {
+    slotproof_model::key_slot(TAG.as_bytes())
+}
+
+/// Returns the state of a node, as CLUSTER NODES shows it.
+fn state(node: &mut Connection) -> NodeState {
+    let text = node.ask(&["CLUSTER", "NODES"]).expect("nodes").text().unwrap_or_default();
+    let loaded = nodes_conf::parse(format!("{text}vars currentEpoch 9 lastVoteEpoch 0\n").as_bytes());
+    NodeState::from_saved(&loaded.expect("well formed").expect("not empty").saved, &Config::default())
 }
 
 impl Pair {
-    fn start() -> Self {
-        let program =
-            Program::Slotproof(std::env::current_exe().expect("a bench has a path"), vec!["node".into()]);
-        let cluster = Cluster::start(2, &program, &[], false).expect("two nodes");
+    fn open(program: &Program) -> Self {
+        let cluster = Cluster::start(2, program, &[], false).expect("two nodes");
         cluster.form(2).expect("a cluster");
-        let connect = |i: usize| cluster.nodes[i].connect().expect("a connection");
-        let at = [connect(0), connect(1)];
-        let ids = [cluster.nodes[0].id().expect("an id"), cluster.nodes[1].id().expect("an id")];
-        Self { at, ids, slot: u16::from(slotproof_model::key_slot(TAG.as_bytes())), cluster }
+        let source = usize::from(u16::from(slot()) >= 8192);
+        let nodes = [&cluster.nodes[source], &cluster.nodes[1 - source]];
+        let mut at = nodes.map(|node| node.connect().expect("a connection"));
+        let (ids, target_port) = (nodes.map(|node| node.id().expect("an id")), nodes[1].port.to_string());
+        let predicted = matches!(program, Program::Slotproof(..)).then(|| at.each_mut().map(state));
+        let mut pair = Self { _cluster: cluster, at, ids, target_port, predicted };
+        pair.setslot(1, "IMPORTING", 0);
+        pair.setslot(0, "MIGRATING", 1);
+        pair
     }
 
-    /// Returns the position of the slot's owner, according to the first node.
-    fn owner(&mut self) -> usize {
-        let text = self.at[0].ask(&["CLUSTER", "NODES"]).expect("nodes").text().unwrap_or_default();
-        let loaded = nodes_conf::parse(format!("{text}vars currentEpoch 9 lastVoteEpoch 0\n").as_bytes());
-        let saved = loaded.expect("well formed").expect("not empty").saved;
-        let owner = saved.nodes.iter().find(|n| n.slots.contains(Slot::new(self.slot))).expect("owned");
-        usize::from(owner.id.to_string() != self.ids[0])
-    }
-
-    /// Returns the state of a node, as CLUSTER NODES shows it.
-    fn state(&mut self, i: usize, config: &Config) -> NodeState {
-        let text = self.at[i].ask(&["CLUSTER", "NODES"]).expect("nodes").text().unwrap_or_default();
-        let loaded = nodes_conf::parse(format!("{text}vars currentEpoch 9 lastVoteEpoch 0\n").as_bytes());
-        NodeState::from_saved(&loaded.expect("well formed").expect("not empty").saved, config)
-    }
-
-    /// Waits until each node knows the epoch of the other. Before that, a slot that moves back may not get a
-    /// greater epoch, and a claim that is still on its way would win.
-    fn wait_for_epochs(&mut self) {
-        let (config, begun) = (Config::default(), Instant::now());
-        let knows = |node: &NodeState, other: &NodeState| {
-            let epoch = other.myself().config_epoch;
-            epoch != node.myself().config_epoch
-                && node.peer(&other.myself().id).is_some_and(|it| it.config_epoch == epoch)
-        };
-        loop {
-            let [first, second] = [0, 1].map(|i| self.state(i, &config));
-            if knows(&first, &second) && knows(&second, &first) {
-                return;
-            }
-            assert!(begun.elapsed() < Duration::from_secs(60), "the nodes do not hear each other");
-            std::thread::sleep(Duration::from_millis(1));
+    fn setslot(&mut self, at: usize, word: &str, node: usize) {
+        let words = ["CLUSTER", "SETSLOT", &slot().to_string(), word, &self.ids[node]];
+        self.at[at].ask(&words).expect("OK");
+        if let Some(predicted) = &mut self.predicted {
+            let command = Command::parse(&words.map(str::as_bytes)[1..]).expect("a command");
+            let input = Input::Command { command, dice: Dice::Least };
+            predicted[at].step(&Config::default(), input, &NoKeys, &mut Effects::new());
         }
     }
 
-    /// Moves the slot with `n` keys to the other node, and returns the time that MIGRATE took.
-    fn round(&mut self, n: usize) -> Duration {
-        self.wait_for_epochs();
-        let from = self.owner();
-        let to = 1 - from;
-        let keys: Vec<String> = (0..n).map(|k| format!("{TAG}{k}")).collect();
-        let value = "v".repeat(64);
-        for key in &keys {
-            self.at[from].push(&["SET", key, &value]);
+    /// Gives the slot to the target, and compares the nodes with the model.
+    fn close(mut self) {
+        self.setslot(1, "NODE", 1);
+        self.setslot(0, "NODE", 1);
+        for (predicted, node) in self.predicted.iter().flatten().zip(&mut self.at) {
+            let owners =
+                [predicted, &state(node)].map(|it| it.owner(slot()).expect("an owner").id.to_string());
+            assert_eq!(owners, [&*self.ids[1]; 2], "the owner in the model and at the node");
         }
-        self.at[from].flush().expect("sent");
-        keys.iter().for_each(|_| drop(self.at[from].read().expect("answered").ok().expect("OK")));
+    }
 
-        let config = Config::default();
-        let mut predicted = [self.state(0, &config), self.state(1, &config)];
-        let slot = self.slot.to_string();
-        let (source, target) = (self.ids[from].clone(), self.ids[to].clone());
-        let before = [(to, ["IMPORTING", &source]), (from, ["MIGRATING", &target])];
-        let after = [(to, ["NODE", &target]), (from, ["NODE", &target])];
-        let mut setslot = |pair: &mut Self, (at, [word, node]): (usize, [&str; 2])| {
-            let words = ["SETSLOT", &slot, word, node];
-            let args: Vec<&[u8]> = words.iter().map(|w| w.as_bytes()).collect();
-            let command = Command::parse(&args).expect("a command");
-            predicted[at].step(
-                &config,
-                Input::Command { command, dice: Dice::Least },
-                &NoKeys,
-                &mut Effects::new(),
-            );
-            pair.at[at].ask(&["CLUSTER", words[0], words[1], words[2], words[3]]).expect("OK");
-        };
-        before.into_iter().for_each(|step| setslot(self, step));
-        let port = self.cluster.nodes[to].port.to_string();
-        let mut migrate = vec!["MIGRATE", "127.0.0.1", &port, "", "0", "20000", "KEYS"];
+    /// Moves new keys to the target, and returns the time that MIGRATE took.
+    fn round(&mut self, load: Load) -> Duration {
+        let (keys, value) = (Vec::from_iter((0..load.keys).map(|k| format!("{TAG}{k}"))), load.value());
+        // A migrating slot takes no new key.
+        let mset = Vec::from_iter(["MSET"].into_iter().chain(keys.iter().flat_map(|key| [&**key, &value])));
+        self.at[0].ask(&["CLUSTER", "SETSLOT", &slot().to_string(), "STABLE"]).expect("OK");
+        self.at[0].ask(&mset).expect("OK");
+        self.setslot(0, "MIGRATING", 1);
+
+        let mut migrate = vec!["MIGRATE", "127.0.0.1", &self.target_port, "", "0", "20000", "KEYS"];
         migrate.extend(keys.iter().map(String::as_str));
         let begun = Instant::now();
-        let answer = self.at[from].ask(&migrate).expect("moved");
+        let answer = self.at[0].ask(&migrate).expect("moved");
         let took = begun.elapsed();
         assert_eq!(answer, Value::Status("OK".into()));
-        after.into_iter().for_each(|step| setslot(self, step));
-
-        for (i, state) in predicted.iter().enumerate() {
-            let owner = state.owner(Slot::new(self.slot)).map(|p| p.id.to_string());
-            assert_eq!(owner.as_deref(), Some(&*target), "the model's owner at node {i}");
-            let real = self.state(i, &config);
-            assert_eq!(
-                real.owner(Slot::new(self.slot)).map(|p| p.id.to_string()),
-                owner,
-                "the real owner at node {i}"
-            );
-        }
-        assert_eq!(moved_in_model(n), n, "the keys that the model moves");
-        for (i, want) in [(from, 0), (to, n)] {
-            let count = self.at[i].ask(&["CLUSTER", "COUNTKEYSINSLOT", &slot]).expect("a count");
-            assert_eq!(count, Value::Int(want as i64), "keys at node {i}");
-        }
-        keys.iter().for_each(|k| self.at[to].push(&["DEL", k]));
-        self.at[to].flush().expect("sent");
-        keys.iter().for_each(|_| drop(self.at[to].read().expect("answered")));
+        let counts = self.at.each_mut().map(|node| node.ask(&["DBSIZE"]).expect("a count"));
+        assert_eq!(counts, [0, load.keys as i64].map(Value::Int), "the keys at the source and the target");
+        assert_eq!(moved_in_model(load.keys), load.keys, "the keys that the model moves");
+        self.at[1].ask(&["ASKING"]).expect("OK");
+        self.at[1].ask(&[&["DEL"], &migrate[7..]].concat()).expect("deleted");
         took
     }
 }
@@ -152,21 +119,22 @@ fn moved_in_model(keys: usize) -> usize {
 }
 
 fn benches(c: &mut Criterion) {
-    let mut pair = Pair::start();
-    let mut group = c.benchmark_group("migrate");
-    group.plot_config(PlotConfiguration::default().summary_scale(AxisScale::Logarithmic));
-    group.sampling_mode(criterion::SamplingMode::Flat);
-    for n in [10, 100, 1000] {
-        group.throughput(Throughput::Elements(n as u64));
-        group.bench_function(BenchmarkId::new("keys_of_64_bytes", n), |b| {
-            b.iter_custom(|rounds| (0..rounds).map(|_| pair.round(n)).sum());
-        });
-        group.bench_function(BenchmarkId::new("model", n), |b| b.iter(|| moved_in_model(black_box(n))));
-    }
-    group.finish();
+    let mut pairs = Vec::from_iter(servers::installed().iter().map(|(name, it)| (*name, Pair::open(it))));
+    servers::groups(c, "migrate", [10, 100, 1000], |group, load, has_model| {
+        for (name, pair) in &mut pairs {
+            group.bench_function(BenchmarkId::new(*name, load.parameter), |b| {
+                b.iter_custom(|rounds| (0..rounds).map(|_| pair.round(load)).sum());
+            });
+        }
+        if has_model {
+            let id = BenchmarkId::new("model", load.parameter);
+            group.bench_function(id, |b| b.iter(|| moved_in_model(black_box(load.keys))));
+        }
+    });
+    pairs.into_iter().for_each(|(_, pair)| pair.close());
 }
 
-criterion_group!(name = migrate; config = common::settings(20, 3); targets = benches);
+criterion_group!(name = migrate; config = common::settings(10, 1); targets = benches);
 /// Runs the benchmark, or a server if the first argument is `node`. The benchmark starts its nodes
 /// that way.
 fn main() -> ExitCode {

@@ -184,32 +184,52 @@ def saving(programs: Programs) -> Blocks:
 
 
 def hand_over(programs: Programs) -> Blocks:
-    servers = bench(programs, "--atomic", "--rounds", 11, "--keys", 300_000, "--slots", 1000)["contestants"]
+    servers = bench(programs, "--atomic", "--rounds", 5, "--keys", 300_000, "--slots", 1000)["contestants"]
     rows = []
-    for kind, title in [("", "without replicas or files"), ("replicated_", "with replicas, files and writes")]:
-        rates = [[one["keys_per_second"] / 1e3 for one in it[kind + "rounds"]] for it in servers]
+    settings = [
+        "without replicas or files",
+        "append-only files",
+        "default snapshots",
+        "a small move out of a large shard",
+        "one large key",
+    ]
+    for at, title in enumerate(settings):
+        series = [it["settings"][at] for it in servers]
+        rates = [[one["keys_per_second"] / 1e3 for one in it["rounds"]] for it in series]
         rows.append([f"**{title}:** thousands of keys a second", *(number(median(it)) for it in rates)])
         rows.append(["the slowest and the fastest round", *(f"{number(min(it))}, {number(max(it))}" for it in rates)])
         for field, name in [
             ("other_slots_wait_ms", "longest extra wait, other slots, ms"),
             ("moving_slots_wait_ms", "longest extra wait, moving slots, ms"),
+            ("target_wait_ms", "longest extra wait at the target, ms"),
             ("source_memory_percent", "growth of the source, %"),
             ("target_memory_percent", "growth of the target, %"),
         ]:
-            rows.append([name, *(f"{it[kind + 'median'][field]:.1f}" for it in servers)])
+            # The buffers of a job are larger than the keys of a small move.
+            if field.endswith("_ms") or series[0]["setting"] != "small-move":
+                rows.append([name, *(f"{it['median'][field]:.1f}" for it in series)])
     return {"hand-over": table(["", *titles(programs)], rows)}
 
 
 def criterion(_: Programs) -> Blocks:
     run("cargo", "bench", "--no-run")
     done = run("cargo", "bench")
-    found = re.findall(r"^ *(plain|tagged) +(\d+) bytes: +(\S+) +(\S+) +\S+x +(\S+)", done.output, re.MULTILINE)
+    found = re.findall(r"^ *(plain|tagged|mix) +(\w+): +(\S+) +(\S+) +\S+x +(\S+)", done.output, re.MULTILINE)
     rows = [
         [f"{title}{name}", *(number(float(line[at])) for line in found if line[0] == kind)]
         for kind, title in [("plain", ""), ("tagged", "half of the key is a hash tag: ")]
         for at, name in [(2, "Redis"), (3, "Slotproof"), (4, "Slotproof, with the route")]
     ]
     heading = ["length of the key, bytes", *(line[1] for line in found if line[0] == "plain")]
+    mixes = table(
+        ["mix", "Redis", "Slotproof", "times as fast", "Slotproof, with the route"],
+        [
+            [f"`{name}`", *map(number, [float(redis), float(own), float(redis) / float(own), float(routed)])]
+            for kind, name, redis, own, routed in found
+            if kind == "mix"
+        ],
+    )
+    took = f"All of `cargo bench` takes {done.seconds:.0f} s after its build."
     return {
-        "slot-lookup": f"{table(heading, rows)}\n\nAll of `cargo bench` takes {done.seconds:.0f} s after its build."
+        "slot-lookup": f"{mixes}\n\n{table(heading, rows)}\n\n{took}"
     }

@@ -19,8 +19,9 @@ pub(crate) struct Bench {
     #[arg(long, value_delimiter = ',', value_name = "PROGRAMS")]
     against: Vec<String>,
     /// Measure only the atomic migration: the hand-over of this server, and the migrations of Valkey 9 and
-    /// Redis 8.4 or later. One job moves --keys keys in --slots slots (at most 5000), while two clients write.
-    /// It runs without replicas and files, and then with both under steady writes.
+    /// Redis 8.4 or later. One job moves --keys keys in --slots slots (at most 5000), while clients write.
+    /// It runs without replicas and files, and then with replicas and each kind of files under steady writes.
+    /// A small move out of a large shard and the move of one large key follow.
     #[arg(long, conflicts_with_all = ["requests", "svg"])]
     atomic: bool,
     /// Measure only `slotproof cluster reshard` beside the valkey-cli or redis-cli of each server of --against,
@@ -162,20 +163,23 @@ fn table_of_jobs(report: &atomic::Report) {
     row(&format!("{} keys in {} slots", report.keys, report.slots), &|it| it.contestant.name.clone());
     row("version", &|it| it.contestant.version.clone());
     row("protocol", &|it| it.protocol.into());
-    let rows = |of: fn(&atomic::Measured) -> atomic::Figures| {
+    for (at, series) in report.contestants.iter().take(1).flat_map(|it| it.settings.iter().enumerate()) {
+        if series.setting != atomic::Setting::Plain {
+            out::line("");
+            out::line(format_args!(
+                "{}, under {} writes a second:",
+                series.setting.title(),
+                atomic::WRITES_PER_SECOND
+            ));
+        }
+        let of = |it: &atomic::Measured| it.settings[at].median;
         row("keys a second", &|it| format!("{:.0}", of(it).keys_per_second));
         row("longest extra wait, other slots (ms)", &|it| format!("{:.1}", of(it).other_slots_wait_ms));
         row("longest extra wait, moving slots (ms)", &|it| format!("{:.1}", of(it).moving_slots_wait_ms));
+        row("longest extra wait at the target (ms)", &|it| format!("{:.1}", of(it).target_wait_ms));
         row("growth of the source (% of what moves)", &|it| format!("{:.1}", of(it).source_memory_percent));
         row("growth of the target beyond the keys (%)", &|it| format!("{:.1}", of(it).target_memory_percent));
-    };
-    rows(|it| it.median);
-    out::line("");
-    out::line(format_args!(
-        "With a replica and append-only files on both sides, under {} writes a second:",
-        atomic::WRITES_PER_SECOND
-    ));
-    rows(|it| it.replicated_median);
+    }
 }
 
 /// Prints the medians. Each other server also gets a factor, which says how many times as good this

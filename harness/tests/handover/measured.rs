@@ -18,8 +18,12 @@ fn measures(against: &[&str], protocols: &[&str]) -> io::Result<()> {
     let all = report["contestants"].as_array().expect("contestants");
     assert_eq!(all.iter().map(|it| &it["protocol"]).collect::<Vec<_>>(), protocols, "{report}");
     let medians = all.iter().flat_map(|it| [&it["median"], &it["replicated_median"]]);
+    let settings = Vec::from_iter(all.iter().flat_map(|it| it["settings"].as_array().expect("settings")));
+    let names = ["plain", "append-only", "snapshots", "small-move", "large-key"].repeat(all.len());
+    assert_eq!(Vec::from_iter(settings.iter().map(|it| &it["setting"])), names);
+    let medians = medians.chain(settings.iter().map(|it| &it["median"]));
     for figures in medians.map(|it| it.as_object().expect("figures")) {
-        assert!(figures.len() == 5 && figures.values().all(|it| it.as_f64() >= Some(0.0)), "{report}");
+        assert!(figures.len() == 6 && figures.values().all(|it| it.as_f64() >= Some(0.0)), "{report}");
         assert!(figures["keys_per_second"].as_f64() > Some(0.0), "{report}");
     }
     Ok(())

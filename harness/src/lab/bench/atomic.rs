@@ -1,9 +1,9 @@
 //! Measures the atomic migration of each server: its speed, what clients notice, and the memory that
-//! it needs. One job moves all slots between two of three masters. It runs once without replicas and
-//! files, and once with both, under steady writes.
+//! it needs. One job moves all slots between two of three masters. It runs once in each [`Setting`].
 
 mod probe;
 mod replicas;
+mod setting;
 mod writer;
 
 use std::io;
@@ -15,15 +15,15 @@ use serde::Serialize;
 use slotproof_model::NodeId;
 use slotproof_model::recipe::Atomic;
 
-use super::moves::{fill, tags};
 use super::{Contestant, median};
 use crate::admin::manager::info::Info;
 use crate::admin::manager::jobs::Phase;
 use crate::admin::reshard::{Access, Peer};
 use crate::admin::resp::Value;
-use crate::lab::cluster::{Cluster, Node, Program};
-use crate::lab::random::Random;
+use crate::lab::cluster::{Node, Program};
 use probe::Probe;
+use setting::Data;
+pub use setting::Setting;
 
 /// The greatest number of slots that move. The source owns some more.
 pub const MAX_SLOTS: u16 = 5000;
@@ -41,7 +41,7 @@ const LIMIT: Duration = Duration::from_secs(600);
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct Plan {
-    /// The number of rounds. In each one, each server moves the keys once in each of two clusters.
+    /// The number of rounds. In each one, each server moves the keys once in each [`Setting`].
     pub rounds: u32,
     /// The number of keys that move. Each has a value of 64 bytes.
     pub keys: u64,
@@ -71,6 +71,8 @@ pub struct Figures {
     pub source_memory_percent: f64,
     /// The greatest growth of the target's resident memory beyond the memory of the keys, in percent of it.
     pub target_memory_percent: f64,
+    /// By how much the longest write to another slot of the target exceeds its usual time.
+    pub target_wait_ms: f64,
 }
 
 impl Figures {
@@ -82,6 +84,7 @@ impl Figures {
             moving_slots_wait_ms: of(|it| it.moving_slots_wait_ms),
             source_memory_percent: of(|it| it.source_memory_percent),
             target_memory_percent: of(|it| it.target_memory_percent),
+            target_wait_ms: of(|it| it.target_wait_ms),
         }
     }
 }
@@ -104,6 +107,20 @@ pub struct Measured {
     pub replicated_median: Figures,
     /// These figures, round by round.
     pub replicated_rounds: Vec<Figures>,
+    /// The figures of all settings. The first two are those above.
+    pub settings: Vec<Series>,
+}
+
+/// The result of one server in one setting.
+#[derive(Clone, Debug, Serialize)]
+#[non_exhaustive]
+pub struct Series {
+    /// The setting.
+    pub setting: Setting,
+    /// The median of each figure.
+    pub median: Figures,
+    /// The figures, round by round.
+    pub rounds: Vec<Figures>,
 }
 
 /// The result of a comparison.
@@ -128,84 +145,80 @@ pub fn compare(contestants: Vec<Contestant>, plan: &Plan, mut told: impl FnMut(&
             "1 to {MAX_SLOTS} slots can move, with at least one key and one round"
         )));
     }
-    let mut results = vec![(Atomic::HandOver, [Vec::new(), Vec::new()]); contestants.len()];
+    let mut results = vec![(Atomic::HandOver, Setting::ALL.map(|it| (it, Vec::new()))); contestants.len()];
     for round in 1..=plan.rounds {
         for (contestant, (atomic, rounds)) in contestants.iter().zip(&mut results) {
             told(&format!("round {round} of {}: {}", plan.rounds, contestant.name));
             let named = |e: io::Error| io::Error::new(e.kind(), format!("{}: {e}", contestant.name));
-            for (is_replicated, rounds) in [false, true].into_iter().zip(rounds) {
-                let (used, figures) = measure(&contestant.program, plan, is_replicated).map_err(named)?;
+            for (setting, rounds) in rounds {
+                let (used, figures) = measure(&contestant.program, plan, *setting).map_err(named)?;
                 *atomic = used;
                 rounds.push(figures);
             }
         }
     }
-    let measured = |(contestant, (atomic, both)): (Contestant, (Atomic, [Vec<Figures>; 2]))| {
-        let [median, replicated_median] = both.each_ref().map(|rounds| Figures::median(rounds));
-        let [rounds, replicated_rounds] = both;
-        Measured { contestant, protocol: atomic.name(), median, rounds, replicated_median, replicated_rounds }
+    let measured = |(contestant, (atomic, all)): (Contestant, (Atomic, [(Setting, Vec<Figures>); 5]))| {
+        let settings =
+            all.map(|(setting, rounds)| Series { setting, median: Figures::median(&rounds), rounds });
+        let [plain, replicated, ..] = settings.clone();
+        Measured {
+            contestant,
+            protocol: atomic.name(),
+            median: plain.median,
+            rounds: plain.rounds,
+            replicated_median: replicated.median,
+            replicated_rounds: replicated.rounds,
+            settings: settings.into(),
+        }
     };
     let contestants = contestants.into_iter().zip(results).map(measured).collect();
     Ok(Report { keys: plan.keys, slots: plan.slots, contestants })
 }
 
 /// Starts a cluster, and measures one job. Also returns the migration that the job has used.
-fn measure(program: &Program, plan: &Plan, is_replicated: bool) -> io::Result<(Atomic, Figures)> {
-    let cluster = if is_replicated {
-        replicas::start(program)?
-    } else {
-        let cluster = Cluster::start(3, program, &[], false)?;
-        cluster.form(3)?;
-        cluster
-    };
+fn measure(program: &Program, plan: &Plan, setting: Setting) -> io::Result<(Atomic, Figures)> {
+    let (cluster, data, is_replicated) =
+        (setting.start(program)?, Data::new(setting, plan), setting != Setting::Plain);
     let (source, target) = (&cluster.nodes[0], &cluster.nodes[1]);
     let mut job = Job::new(source, target)?;
-    let (tags, empty) = (tags(plan.slots + 1), source.resident_bytes()?);
-    let (mut connection, slots) = (source.connect()?, u64::from(plan.slots));
-    for slot in 0..plan.slots {
-        fill(
-            &mut connection,
-            &tags[&slot],
-            plan.keys / slots + u64::from(u64::from(slot) < plan.keys % slots),
-        )?;
-    }
-    let key = |slot: u16| format!("{{{}}}:probe", tags[&slot]);
-    let probes = [Probe::new(source, target, key(plan.slots))?, Probe::new(source, target, key(0))?];
-    let moving_key = |random: &mut Random| {
-        let n = random.below(plan.keys);
-        format!("{{{}}}:{}", tags[&((n % slots) as u16)], n / slots)
-    };
+    data.write_staying(source, target)?;
+    let empty = source.resident_bytes()?;
+    data.write_moving(source)?;
+    let [stays, moves, at_target] = data.probes();
+    let probes = [
+        Probe::new(source, target, stays)?,
+        Probe::new(source, target, moves.clone())?,
+        Probe::new(target, source, at_target)?,
+    ];
     if is_replicated {
         replicas::wait_until_idle(&cluster)?;
     }
     let before = [source.resident_bytes()?, target.resident_bytes()?];
     let is_over = AtomicBool::new(false);
-    let (run, written, [other, moving]) = std::thread::scope(|scope| {
+    let (run, written, [other, moving, at_target]) = std::thread::scope(|scope| {
         let probes = probes.map(|probe| scope.spawn(|| probe.run(&is_over)));
-        let writer =
-            is_replicated.then(|| scope.spawn(|| writer::run([source, target], moving_key, &is_over)));
-        let run = job.run(plan.slots, &key(0));
+        let writer = is_replicated
+            .then(|| scope.spawn(|| writer::run([source, target], |it| data.write(it), &is_over)));
+        let run = job.run(&data, &moves);
         is_over.store(true, Ordering::Relaxed);
         (run, writer.map_or(Ok(()), joined), probes.map(joined))
     });
     let run = run?;
     written?;
-    let arrived = Info::ask(&mut job.peers[1], &["INFO"])?.map_err(io::Error::other)?.keys() as u64;
-    if arrived != plan.keys + 1 {
-        return Err(io::Error::other(format!("{arrived} of {} keys have arrived", plan.keys + 1)));
-    }
+    data.check_arrival(target)?;
     if is_replicated {
         replicas::wait_until_idle(&cluster)?;
     }
     // Few keys may fit into memory that the source had already.
-    let moved = before[0].saturating_sub(empty).max(plan.keys * 64);
+    let moved = before[0].saturating_sub(empty).max(data.moving * 64);
     let percent = |bytes: u64| bytes as f64 * 100.0 / moved as f64;
     let figures = Figures {
-        keys_per_second: plan.keys as f64 / run.took.as_secs_f64(),
+        keys_per_second: data.moving as f64 / run.took.as_secs_f64(),
         other_slots_wait_ms: other?.extra_wait_ms(run.begun),
         moving_slots_wait_ms: moving?.extra_wait_ms(run.begun),
         source_memory_percent: percent(run.peaks[0].saturating_sub(before[0])),
         target_memory_percent: percent(run.peaks[1].saturating_sub(before[1] + moved)),
+        target_wait_ms: at_target?.extra_wait_ms(run.begun),
     };
     Ok((job.protocol()?, figures))
 }
@@ -248,11 +261,10 @@ impl<'a> Job<'a> {
         usize::from(self.atomic.asks(self.ids[0], self.ids[1]) == self.ids[1])
     }
 
-    /// Moves the first `slots` slots, of which `key` is in one, and waits until the source has only the
-    /// key of a client left.
-    fn run(&mut self, slots: u16, key: &str) -> io::Result<Run> {
+    /// Moves the slots, of which `key` is in one, and waits until the source has deleted their keys.
+    fn run(&mut self, data: &Data, key: &str) -> io::Result<Run> {
         let start =
-            format!("CLUSTER {}", self.atomic.start(&format!("0 {}", slots - 1), self.ids[1].as_str()));
+            format!("CLUSTER {}", self.atomic.start(&format!("0 {}", data.slots - 1), self.ids[1].as_str()));
         std::thread::sleep(IDLE);
         let begun = Instant::now();
         self.peers[self.asked()].call(&start.split(' ').collect::<Vec<_>>())?.ok()?;
@@ -265,7 +277,7 @@ impl<'a> Job<'a> {
                 None if !matches!(self.peers[1].call(&["EXISTS", key])?, Value::Error(_)) => {
                     took = Some(begun.elapsed())
                 }
-                Some(took) if self.keys_at_source()? <= 1 => {
+                Some(took) if self.keys_at_source()? as u64 <= data.staying + 1 => {
                     std::thread::sleep(IDLE);
                     return Ok(Run { begun, took, peaks });
                 }

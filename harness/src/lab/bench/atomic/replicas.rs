@@ -1,4 +1,4 @@
-//! A cluster in which the source and the target have a replica, and all nodes have append-only files.
+//! A cluster in which the source and the target have a replica, and all nodes have data files.
 
 use std::io;
 
@@ -9,9 +9,8 @@ use crate::lab::cluster::{Cluster, Node, Program};
 const SHARDS: [(usize, usize); 2] = [(0, 3), (1, 4)];
 
 /// Starts the cluster, and waits until all nodes know both replicas.
-pub(super) fn start(program: &Program) -> io::Result<Cluster> {
-    let cluster =
-        Cluster::start(5, program, &["--appendonly", "yes", "--repl-diskless-sync-delay", "0"], false)?;
+pub(super) fn start(program: &Program, [option, value]: [&str; 2]) -> io::Result<Cluster> {
+    let cluster = Cluster::start(5, program, &[option, value, "--repl-diskless-sync-delay", "0"], false)?;
     cluster.form(3)?;
     for (master, replica) in SHARDS {
         cluster.nodes[replica].ask(&format!("CLUSTER REPLICATE {}", cluster.nodes[master].id()?))?;
@@ -29,6 +28,7 @@ pub(super) fn wait_until_idle(cluster: &Cluster) -> io::Result<()> {
         let info = node.ask("INFO")?.text().unwrap_or_default();
         let busy = [
             ("aof_rewrite_in_progress", "1"),
+            ("rdb_bgsave_in_progress", "1"),
             ("aof_rewrite_scheduled", "1"),
             ("master_link_status", "down"),
         ];

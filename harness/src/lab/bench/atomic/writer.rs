@@ -13,27 +13,27 @@ use crate::lab::random::Random;
 const BATCH: u32 = 50;
 
 /// Writes until `is_over` is set, at the source or the target. After a wait it makes up for the writes
-/// that were due. `key` draws the name of a key.
+/// that were due. `request` draws a write.
 ///
 /// # Errors
 /// When a write is refused, or its key is missing.
 pub(super) fn run(
     masters: [&Node; 2],
-    key: impl Fn(&mut Random) -> String,
+    request: impl Fn(&mut Random) -> Vec<String>,
     is_over: &AtomicBool,
 ) -> io::Result<()> {
     let open = |node: &Node| Connection::open(&node.address(), LIMIT);
     let (mut connection, mut other) = (open(masters[0])?, open(masters[1])?);
-    let (mut random, mut due, value) = (Random::new(1), Instant::now(), "w".repeat(64));
+    let (mut random, mut due) = (Random::new(1), Instant::now());
     while !is_over.load(Ordering::Relaxed) {
-        (0..BATCH).for_each(|_| connection.push(&["SET", &key(&mut random), &value, "XX"]));
+        (0..BATCH).for_each(|_| connection.push(&request(&mut random)));
         connection.flush()?;
         let mut has_moved = false;
         for reply in connection.read_all(BATCH as usize)? {
             match reply {
-                Value::Status(_) => due += Duration::from_secs(1) / WRITES_PER_SECOND,
+                Value::Status(_) | Value::Bulk(_) => due += Duration::from_secs(1) / WRITES_PER_SECOND,
                 Value::Error(e) if e.starts_with("MOVED ") => has_moved = true,
-                reply => return Err(io::Error::other(format!("SET XX is answered with {reply:?}"))),
+                reply => return Err(io::Error::other(format!("a write with XX is answered with {reply:?}"))),
             }
         }
         if has_moved {
