@@ -235,6 +235,8 @@ pub enum Mutation {
     SkipsSuspectedReplicas,
     /// A promoted replica still reads the terms in the stream of its former master.
     MasterReadsTerms,
+    /// A node that has loaded the journal of an import continues the stream at the place of its snapshot.
+    ContinuesBehindJournal,
 }
 
 impl Mutation {

@@ -19,7 +19,7 @@ use crate::engine::{Commands, Engine, REDIS_VERSION, Shared, finish_shutdown, sw
 use crate::io_threads::IoThreads;
 use crate::net::tls::Tls;
 use crate::observe::{Level, Log};
-use crate::persistence::{load_at_start, write_gathered};
+use crate::persistence::{load_at_start, load_journals, write_gathered};
 use crate::process::{self, Supervisor, write_pidfile};
 
 /// The function that makes a server a cluster node. Before clients are served, it puts its hook
@@ -194,6 +194,7 @@ async fn run_server(
         let mut say_ready = || ready.take().map_or((), |say| say());
         load_at_start(&shared).await?;
         if let Some(inquiry) = inquiry {
+            load_journals(&shared).await?;
             inquiry.wait(&shared, &mut say_ready).await?;
         }
         shared.borrow_mut().server().with_cluster(|cluster, server| cluster.loaded(server)).transpose()?;

@@ -157,6 +157,7 @@ seeded_faults! {
         s6m_when_a_handover_has_the_fault_successor_takes_no_slots: "successor-takes-no-slots", "S6m" => "slow";
         l5_when_a_handover_has_the_fault_successor_keeps_old_copy: "successor-keeps-old-copy", "L5" => "slow";
         s6_when_a_handover_has_the_fault_proposes_before_files: "proposes-before-files", "S6";
+        s17_when_a_handover_has_the_fault_continues_behind_journal: "continues-behind-journal", "S17";
         s7_when_a_handover_has_the_fault_forgets_before_files: "forgets-before-files", "S7";
         l1_when_a_handover_has_the_fault_withholds_copy_from_master: "withholds-copy-from-master", "L1";
         // The ledger has this world without the fault.

@@ -167,13 +167,23 @@ fn worlds_with_and_without_streams_violate_the_same_properties() {
 
 #[test]
 #[ignore = "slow"]
-fn a_replica_that_confirms_before_its_snapshot_starts_without_the_moved_key() {
+fn a_replica_that_confirms_before_its_journal_starts_without_the_moved_key() {
     let lines = "rules = 'hardened'\n[streams]\nfiles = 'snapshot'\n\
                  [faults]\nstream_losses = 0\nbacklog_overflows = 0\ncrashes = { times = 1, nodes = ['Q'] }\n\
-                 [options]\nschedules = 12\npauses_below_timeout = true\nkeep_unread_disks = false\n\
-                 [[never]]\nname = 'lacks'\nstate = '!A.has(k) && Q.up && !Q.has(k)'";
+                 [options]\nschedules = 12\npauses_below_timeout = true\nkeep_unread_disks = false";
     let lacks = |fault: &str| {
-        explore(like("atomic-valkey-streams", &format!("{fault}\n{lines}"))).steps("lacks").is_some()
+        let world = World::new(like("atomic-valkey-streams", &format!("{fault}\n{lines}"))).expect("a world");
+        let (source, replica, mut lacks) = (0, 2, false);
+        let has_key = |state: &WorldState, node: usize| world.copies(state, 0)[node].is_some();
+        // A full synchronisation follows the start, and empties the replica while it loads.
+        let report = World::explored_states(Explorer::new(&world), &mut |state| {
+            let is_lacking = |next: &WorldState| world.is_up(next, replica) && !has_key(next, replica);
+            lacks |= world.is_down(state, replica)
+                && !has_key(state, source)
+                && world.next_states(state).iter().any(is_lacking);
+        });
+        assert!(report.complete());
+        lacks
     };
     assert_eq!([lacks("mutation = 'confirms_before_files'"), lacks("")], [true, false]);
 }

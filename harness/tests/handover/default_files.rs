@@ -63,15 +63,14 @@ fn a_reshard_under_load_keeps_all_data_at_masters_and_replicas() -> io::Result<(
 }
 
 #[test]
-fn a_slow_snapshot_is_no_stall_and_has_the_moved_keys() -> io::Result<()> {
+fn a_target_that_crashes_before_its_next_snapshot_has_the_moved_keys() -> io::Result<()> {
     let (mut cluster, from, to) = masters(&ours())?;
-    // The save takes longer than the stall time, and each key only a small part of it.
     for n in 2..60 {
         cluster.nodes[0].ask(&format!("SET {{{}}}{n} value", super::key_of(n % 2, 0)))?;
     }
     let target = &mut cluster.nodes[1];
-    target.connect()?.ask(&["CONFIG", "SET", "save", "3600 1", "rdb-key-save-delay", "100000"])?;
-    done(&moving(&from, &to, &["--stall-time", "4s"]))?;
+    target.connect()?.ask(&["CONFIG", "SET", "save", "3600 1", "rdb-key-save-delay", "600000000"])?;
+    done(&moving(&from, &to, &[]))?;
     target.kill();
     target.restart()?;
     wait_for("the target has its keys", || Ok(target.ask("DBSIZE").is_ok_and(|keys| keys == Value::Int(60))))

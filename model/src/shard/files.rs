@@ -25,8 +25,10 @@ pub enum FilePlace {
 impl Lineage {
     /// Returns the place that a snapshot of the current data names.
     pub fn snapshot_place(&self, stream: &Stream) -> FilePlace {
+        // The first id says nothing, so a replica that has started from a mark passes that mark on.
+        let is_at_mark = self.history.is_first() && matches!(self.origin, Origin::At { .. });
         // No start may continue the stream after data that lacks some of it.
-        if self.resumes() && !self.lacks_write || self.writes_stream(stream) {
+        if self.resumes() && !self.lacks_write && !is_at_mark || self.writes_stream(stream) {
             return FilePlace::Stream { id: self.history.id().to_owned(), offset: stream.offset };
         }
         let origin = self.mark(stream).map(|(id, offset)| Origin::At { id: id.to_owned(), offset });

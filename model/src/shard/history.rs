@@ -58,7 +58,11 @@ impl Seed {
 
     /// Returns a seed whose time is after that of the history `id`, even if the clock was set back.
     pub(super) fn after(self, id: &str) -> Self {
-        Self { now_ms: self.now_ms.max(Signature::of(id).map_or(0, |before| before.time + 1)), ..self }
+        Signature::of(id).map_or(self, |before| self.after_time(before.time))
+    }
+
+    pub(super) fn after_time(self, time: u64) -> Self {
+        Self { now_ms: self.now_ms.max(time.saturating_add(1)), ..self }
     }
 
     /// Returns 40 hexadecimal digits.

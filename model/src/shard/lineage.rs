@@ -5,6 +5,7 @@
 use super::files::FilePlace;
 use super::history::{History, Seed};
 use super::origin::{Origin, Start};
+use crate::protocol::step::mutation;
 use crate::types::files::Progress;
 use crate::types::id::NodeId;
 
@@ -161,6 +162,16 @@ pub enum Event {
     WriteFailed,
     /// The master has sent bytes that are not a stream.
     StreamBroken,
+    /// This node has not joined, and is about to add a [journal](super::journal) to its loaded data. A master
+    /// has no stream afterwards.
+    LoadsJournal {
+        /// Whether it has any keys without the journal.
+        has_keys: bool,
+        /// The place that the journal names.
+        end: Progress,
+        /// For the id that replaces the snapshot's.
+        seed: Seed,
+    },
 }
 
 /// What the shell has to know or do after an [`Event`].
@@ -305,8 +316,26 @@ impl Lineage {
                 return Outcome::DisconnectReplicas;
             }
             Event::StreamBroken => self.as_replica(|it| it.resumes = false),
+            Event::LoadsJournal { has_keys, end, seed } => {
+                (self.origin, self.written) = (self.origin(has_keys), self.written.max(end));
+                self.leave_stream(stream, seed);
+            }
         }
         Outcome::Done
+    }
+
+    /// Lets data that a journal has changed count like that of an append-only file: it is compared by the
+    /// place of its snapshot, and no stream continues there. A replica would else get the import twice, or never.
+    ///
+    /// - **Source**: none, Redis has no such rule
+    /// - **Worlds**: `handover-journal-shard`
+    /// - **Seeded faults**: `ContinuesBehindJournal` (S17)
+    fn leave_stream(&mut self, stream: &mut Stream, seed: Seed) {
+        if !mutation!(self, ContinuesBehindJournal) {
+            self.history.start_again(seed);
+            (self.is_as_loaded, self.last_write) = (false, 0);
+            (stream.offset, stream.backlog_start) = (0, None);
+        }
     }
 
     /// Continues the stream at the place that a loaded file names. A replica asks its master to
@@ -332,7 +361,8 @@ impl Lineage {
     }
 
     fn join(&mut self, has_keys: bool, seed: Seed) {
-        let origin = self.origin(has_keys);
+        // The new history comes after that of a loaded journal.
+        let (origin, seed) = (self.origin(has_keys), seed.after_time(self.written.history));
         self.written = origin.progress().unwrap_or_default();
         if self.following.is_none() {
             self.history.begin_after(origin.id(), seed);

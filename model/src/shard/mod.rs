@@ -15,6 +15,7 @@
 //! | [`Waking`] | when a master that has stood still confirms writes again |
 //! | [`durability`] | which writes an append-only file confirms; the counts of WAIT and WAITAOF |
 //! | [`conf`] | which nodes.conf counts at a start |
+//! | [`journal`] | which journals of imports complete a snapshot |
 //! | [`keeping`] | which data files may be destroyed |
 //!
 //! [`Lineage`] and [`Inquiry`] have a state, which only their functions `step` change. [`Waking`] and
@@ -47,6 +48,7 @@ pub mod durability;
 mod files;
 mod history;
 mod inquiry;
+pub mod journal;
 pub mod keeping;
 mod lineage;
 mod name;

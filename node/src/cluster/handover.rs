@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use slotproof_model::migration::{Call, Handover, JobInput, JobName, Outcome};
-use slotproof_model::{Link, Message, NodeId, To, wire};
+use slotproof_model::{Link, Message, NodeId, Peer, To, wire};
 
 use super::bus::clocks::Millis;
 use super::{Cluster, roll};
@@ -15,14 +15,25 @@ use crate::trace::{Event, frame_hash};
 
 /// The shortest time between two lines in the log about calls that are dropped.
 const WARNING_GAP_MS: Millis = 10_000;
+/// After a small move, a record waits this long for a snapshot that the node saves anyway.
+const IDLE_MS: Millis = 300_000;
+/// If this number of records waits, the node saves at once.
+const MOST_IDLE: usize = 16;
+/// If no record has changed for this time, their questions come only once in this time.
+const QUIET_MS: Millis = 1000;
 
 /// What the shell keeps for the records of hand-overs.
 #[derive(Debug, Default)]
 pub(super) struct Records {
     /// The records without an outcome.
     undecided: BTreeMap<JobName, Undecided>,
-    /// For each record on which this node has acted: the data that its files need before the record may go.
-    closed: BTreeMap<JobName, Barrier>,
+    /// For each record on which this node has acted: the data that its files need before the record may go,
+    /// and since when.
+    closed: BTreeMap<JobName, (Barrier, Millis)>,
+    /// The records that the files do not need, since when these are the same, and when they have last asked.
+    ready: Vec<(JobName, bool)>,
+    ready_since: Millis,
+    asked: Millis,
     /// The origin of the data that these barriers cover.
     origin: Option<CurrentData>,
     warned: Option<Millis>,
@@ -92,7 +103,7 @@ impl Cluster {
         let has_record = |job: &JobName| self.core.handovers().iter().any(|it| it.terms().job == *job);
         server.control.saves.journals.retain(|job| self.core.job(job).is_some() || has_record(job));
         let ready = self.records_in_files(server);
-        if ready.is_empty() || self.unsaved.is_some() {
+        if self.rests(&ready) || ready.is_empty() || self.unsaved.is_some() {
             return;
         }
         if ready.len() == self.core.handovers().len() {
@@ -102,6 +113,42 @@ impl Cluster {
                 self.job_input(server, JobInput::TidyUp(job));
             }
         }
+    }
+
+    /// Whether the questions of these records are left out in this cron. They may wait minutes for the
+    /// snapshot of another node.
+    fn rests(&mut self, ready: &[JobName]) -> bool {
+        let ready = self.core.handovers().iter().filter(|it| ready.contains(&it.terms().job));
+        let (ready, now) = (Vec::from_iter(ready.map(|it| (it.terms().job, it.is_open()))), self.now());
+        let records = &mut self.records;
+        if records.ready != ready {
+            (records.ready, records.ready_since) = (ready, now);
+        }
+        let rests = now - records.ready_since > QUIET_MS && now - records.asked < QUIET_MS;
+        if !rests {
+            records.asked = now;
+        }
+        rests
+    }
+
+    /// Whether the records begin a snapshot. They do if that costs about as much as their moves, or if they
+    /// could get in the way of a later job.
+    fn is_snapshot_due(&self, server: &Server<'_>) -> bool {
+        /// A snapshot is cheap if it has at most this number of keys for each moved one, and a few more.
+        const KEYS_FOR_MOVED: usize = 4;
+        const FEW_KEYS: usize = 100;
+        let (closed, keys) = (&self.records.closed, &server.data.dbs[0]);
+        let terms =
+            || self.core.handovers().iter().map(Handover::terms).filter(|it| closed.contains_key(&it.job));
+        let arrived: usize = terms().flat_map(|it| it.slots.iter()).map(|slot| keys.slot_len(slot)).sum();
+        let is_as_named = |shard: &[NodeId]| {
+            let is_member = |it: &Peer| !it.is_fail() && Some(&it.master.unwrap_or(it.id)) == shard.first();
+            shard.iter().all(|id| self.core.peer(id).is_some_and(is_member))
+        };
+        keys.len() <= KEYS_FOR_MOVED * (arrived + server.control.moves.left_keys) + FEW_KEYS
+            || closed.len() >= MOST_IDLE
+            || closed.values().any(|(_, since)| self.now() - since >= IDLE_MS)
+            || !terms().all(|it| is_as_named(&it.source) && is_as_named(&it.target))
     }
 
     /// Returns the records that a start from the data files would not need. Each has a barrier of its
@@ -118,12 +165,17 @@ impl Cluster {
                 // The core forgets no open record.
                 ready.push(job);
             } else if origin.is_some() {
-                self.records.closed.insert(job, before.remove(&job).unwrap_or_else(|| server.barrier()));
+                let waits = before.remove(&job).unwrap_or_else(|| (server.barrier(), self.now()));
+                self.records.closed.insert(job, waits);
             }
         }
-        for (job, barrier) in &mut self.records.closed {
+        if self.core.handovers().iter().all(|record| record.side().is_none()) {
+            server.control.moves.left_keys = 0;
+        }
+        let waiter = if self.is_snapshot_due(server) { Waiter::Record } else { Waiter::IdleRecord };
+        for (job, (barrier, _)) in &mut self.records.closed {
             // The log has the reason of a failure.
-            if server.reach_barrier(barrier, Waiter::Record) == Ok(true) {
+            if server.reach_barrier(barrier, waiter) == Ok(true) {
                 ready.push(*job);
             }
         }

@@ -123,6 +123,7 @@ pub(crate) fn start(
         return Err(StartError(format!("Failed listening on port {port} (cluster, bind {bind}), aborting.")));
     }
     let inquiry = Inquiry::new(cluster.core.saved(), cluster.config.rules, cluster.trace.clone());
+    server.control.saves.journals.recorded = cluster.core.journalled_imports();
     server.control.cluster = Some(Box::new(Hook {
         node: Rc::new(RefCell::new(cluster)),
         listeners,

@@ -221,6 +221,12 @@ pub(crate) fn run(
     if let Some(before) = before {
         server.propagate_command(command, args, before);
     }
+    if !server.control.saves.journals.open.is_empty()
+        && server.control.clients[client].repeats
+        && !reply.since(mark).starts_with(b"-")
+    {
+        server.control.saves.journals.add(command, args);
+    }
     if command.has(Flag::Write)
         && !command.has(Flag::IsScript)
         && server.control.replication.master().is_some()

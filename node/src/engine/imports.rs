@@ -102,8 +102,7 @@ impl Server<'_> {
             return Err(refused("it is not a write to a key"));
         }
         let inflow = self.control.clients[client].inflow.as_ref().filter(|inflow| inflow.takes_data);
-        let (job, slots) =
-            inflow.map(|it| (it.job, &it.slots)).ok_or_else(|| refused("no data is expected now"))?;
+        let slots = inflow.map(|it| &it.slots).ok_or_else(|| refused("no data is expected now"))?;
         if let Some(slot) = command.keys(request).map(key_slot).find(|slot| !slots.contains(*slot)) {
             return Err(refused(&format!("slot {slot} is not in the job")));
         }
@@ -118,14 +117,11 @@ impl Server<'_> {
         if let Some(why) = self.control.refused_by_aof(client, command) {
             return Err(refused(why.trim_start_matches('-')));
         }
-        if let Some(journal) = self.control.saves.journals.open.get_mut(&job) {
-            journal.add(request, command.keys(request), self.data);
-        }
         self.run_imported(client, reply, command, request).map_err(|why| refused(&why))
     }
 
     /// Runs a write of the source. The error is its error reply.
-    pub(crate) fn run_imported(
+    fn run_imported(
         &mut self,
         client: Place,
         reply: &mut Reply,

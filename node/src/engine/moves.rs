@@ -38,6 +38,8 @@ pub(crate) struct Moves {
     pub(crate) may_drop_import: bool,
     /// Whether the keys of such an import may still take memory. No key is evicted meanwhile.
     pub(crate) spares_keys: bool,
+    /// How many keys have left with their slots, for which no record has had its snapshot.
+    pub(crate) left_keys: usize,
     /// Whether the running request has deleted all keys.
     pub(crate) was_flushed: bool,
     /// Wakes the task that attends to the jobs.
@@ -283,6 +285,7 @@ impl Server<'_> {
         self.propagate_dropped();
         let keys = self.keyspace().let_slot_leave(slot);
         if keys > 0 {
+            self.control.moves.left_keys += keys;
             let text = [SLOT_LEFT, slot.to_string().as_bytes()].concat();
             self.control.propagation.add(0, OwnedArgs::new([&b"PING"[..], &text]).args());
             self.control.overdue.notify_one();

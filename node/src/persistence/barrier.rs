@@ -19,6 +19,8 @@ pub(crate) struct Barrier {
 /// What waits for a barrier. A later variant is more urgent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Waiter {
+    /// A record that begins no save, and waits for the next one.
+    IdleRecord,
     Record,
     Import,
 }

@@ -1,33 +1,41 @@
-//! The journal of an import: the writes that follow the snapshot of a target without an append-only file.
+//! The journal of an import: all its writes, at a node of the target's shard that has snapshots.
 //!
-//! The first write to a key stands behind the value that the key had. So the journal gives the same result
-//! on any later snapshot of the import, also on that of a replica, and when it is repeated.
+//! A hand-over waits for the journals in place of snapshots, so it writes only the keys that move.
+//! [`slotproof_model::shard::journal`] decides when a start loads a journal, and when a snapshot replaces it.
 
-use std::collections::{BTreeMap, HashSet};
-use std::path::PathBuf;
+mod load;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use slotproof_model::migration::JobName;
-use slotproof_model::{SlotSet, key_slot};
+use slotproof_model::migration::{JobName, Notice};
+use slotproof_model::shard::journal;
+use slotproof_model::{Progress, SlotSet, key_slot};
 
-use super::aof::AofReader;
-use super::{FileWriter, Replacement, Requests, version};
+use super::{DataFiles, FileWriter, Replacement, version};
 use crate::config::{Config, key};
-use crate::data::Garbage;
 use crate::disk;
-use crate::engine::{Data, Place, Server};
+use crate::engine::{Command, Flag, Server};
 use crate::rdb::crc64;
-use crate::resp::{Args, OwnedArgs, Reply};
+use crate::resp::{Args, write_request};
+pub(crate) use load::load_journals;
 
+/// A journal of version 1 has only the writes that follow a snapshot with the import.
+const VERSION: u64 = 2;
 /// The thread gets about this number of bytes at once.
 const PIECE: usize = 64 * 1024;
-/// The import waits while more bytes than this are not written, so little is left for the freeze.
-const AHEAD: usize = 1024 * 1024;
+/// The import of a target waits while more bytes than this are not written.
+const AHEAD: usize = 4 * 1024 * 1024;
+/// A replica can't make its master wait. With more unwritten bytes it gives its journal up, and saves a snapshot.
+const MOST_UNWRITTEN: usize = 256 * 1024 * 1024;
 const UNFINISHED: &str = ".part";
 
 /// The files of all journals. Each stands beside its snapshot, and is named after it.
 #[derive(Debug, Default)]
 pub(crate) struct Journals {
+    /// The imports whose journals this start may load.
+    pub(crate) recorded: Vec<(JobName, SlotSet)>,
     files: BTreeMap<JobName, PathBuf>,
     /// Those that are being written.
     pub(crate) open: BTreeMap<JobName, Journal>,
@@ -35,66 +43,36 @@ pub(crate) struct Journals {
 
 impl Journals {
     /// Finds the journals of earlier processes, and removes the unfinished ones.
-    pub(crate) fn find(config: &Config) -> Self {
+    fn find(&mut self, config: &Config) {
         let (directory, prefix) = place(config);
-        let mut files = BTreeMap::new();
         for entry in std::fs::read_dir(&directory).into_iter().flatten().flatten() {
             let name = entry.file_name().into_string().unwrap_or_default();
             let job =
                 |suffix: &str| JobName::parse(name.strip_prefix(&prefix)?.strip_suffix(suffix)?.as_bytes());
-            files.extend(job("").map(|job| (job, entry.path())));
+            self.files.extend(job("").map(|job| (job, entry.path())));
             if job(UNFINISHED).is_some() {
                 let _ = disk::remove_file(entry.path());
             }
         }
-        Self { files, open: BTreeMap::new() }
     }
 
-    pub(crate) fn begin(
-        &mut self,
-        job: JobName,
-        config: &Config,
-        garbage: &Arc<Garbage>,
-    ) -> Result<(), String> {
-        let [path, temporary] = ["", UNFINISHED].map(|end| path_of(job, config, end));
-        self.files.insert(job, path.clone());
-        let file = Replacement { temporary, path, incremental_fsync: true, turn: Arc::default() };
-        let writer = FileWriter::start(file, garbage).map_err(|e| cannot_write(&e))?;
-        let mut journal = Journal { writer, ready: Requests::default(), keys: HashSet::new(), crc: Some(0) };
-        journal.write(format!("{}\r\n", version::line()).into_bytes());
-        self.open.insert(job, journal);
-        Ok(())
+    /// Adds a command that a source or a master has sent, if it writes to the slots of a journal.
+    #[cold]
+    pub(crate) fn add(&mut self, command: &Command, request: Args<'_>) {
+        let key = command.keys(request).next().filter(|_| command.has(Flag::IsRepeated));
+        let Some(slot) = key.filter(|_| !command.has(Flag::IsShardPubSub)).map(key_slot) else { return };
+        self.open.retain(|_, journal| !journal.slots.contains(slot) || journal.add(request));
     }
 
-    /// Returns whether the journal of a job is as far as it has to be: on disk, if it `is_whole`.
-    pub(crate) fn is_ready(&mut self, job: JobName, config: &Config, is_whole: bool) -> Result<bool, String> {
-        let Some(journal) = self.open.get_mut(&job) else { return Ok(true) };
-        if self.files.get(&job) != Some(&path_of(job, config, "")) {
-            return Err(cannot_write(&"dir or dbfilename has changed"));
-        }
-        if is_whole { journal.finish() } else { journal.check().map(|()| true) }
-    }
-
-    /// Returns the requests of a job's journal, if it has one.
-    fn read(&self, job: JobName) -> Result<Option<AofReader>, String> {
-        let Some(path) = self.files.get(&job).filter(|path| path.exists()) else { return Ok(None) };
-        let bytes = std::fs::read(path).map_err(|e| e.to_string())?;
-        version::check_line(&bytes).map_err(|later| later.to_string())?;
-        let (requests, end) = bytes.split_at(bytes.len().saturating_sub(last_line(0).len()));
-        if end != last_line(crc64(0, requests)) {
-            return Err("its checksum is wrong".to_owned());
-        }
-        let mut reader = AofReader::new(0, i64::try_from(requests.len()).unwrap_or(i64::MAX));
-        reader.feed(requests);
-        Ok(Some(reader))
+    /// Returns the journals that a snapshot with these imports replaces, if it is written to `dbfilename`.
+    pub(super) fn replaced_by(&self, imports: &[Notice], config: &Config) -> Vec<JobName> {
+        let beside = self.files.iter().filter(|(job, path)| **path == path_of(**job, config, ""));
+        beside.map(|(job, _)| *job).filter(|job| journal::is_replaced(*job, imports)).collect()
     }
 
     /// Removes the files of all other jobs. After a failure the next start tries again.
     pub(crate) fn retain(&mut self, is_needed: impl Fn(&JobName) -> bool) {
-        for (_, path) in self.files.iter().filter(|(job, _)| !is_needed(job)) {
-            let path = path.clone();
-            let _ = std::thread::Builder::new().spawn(move || disk::remove_file(&path));
-        }
+        self.files.iter().filter(|(job, _)| !is_needed(job)).for_each(|(_, path)| remove(path));
         self.files.retain(|job, _| is_needed(job));
     }
 }
@@ -102,31 +80,23 @@ impl Journals {
 /// A journal that is being written. It leaves no file unless it is finished.
 #[derive(Debug)]
 pub(crate) struct Journal {
+    slots: SlotSet,
+    path: PathBuf,
     writer: FileWriter,
-    ready: Requests,
-    /// The keys whose value follows from the journal alone.
-    keys: HashSet<Box<[u8]>>,
+    ready: Vec<u8>,
     /// The checksum so far. Absent as soon as it is written.
     crc: Option<u64>,
 }
 
 impl Journal {
-    /// Adds a write that is about to run.
-    pub(crate) fn add<'k>(&mut self, request: Args<'_>, keys: impl Iterator<Item = &'k [u8]>, data: &Data) {
-        let replaces = ["del", "unlink", "mset"].iter().any(|name| request.is(0, name))
-            || request.is(0, "set") && (request.len() == 3 || request.len() == 5 && request.is(3, "pxat"));
-        for key in keys {
-            if self.keys.insert(key.into()) && !replaces {
-                self.ready.request(OwnedArgs::new([b"DEL", key]).args());
-                if let Some((value, expiry)) = data.dbs[0].get_even_expired(key) {
-                    self.ready.whole_key(key, value, expiry, &data.encoding_limits);
-                }
-            }
-        }
-        self.ready.request(request);
-        if self.ready.ready() >= PIECE {
+    /// Adds a write. Returns false if too many earlier ones wait for the disk.
+    fn add(&mut self, request: Args<'_>) -> bool {
+        let has_room = self.writer.unwritten() <= MOST_UNWRITTEN || self.writer.has_ended();
+        write_request(&mut self.ready, request.iter());
+        if self.ready.len() >= PIECE {
             self.write_ready();
         }
+        has_room
     }
 
     /// Whether further writes have to wait for the disk.
@@ -134,31 +104,38 @@ impl Journal {
         self.writer.unwritten() > AHEAD && !self.writer.has_ended()
     }
 
-    /// Fails if the file can't be written.
-    fn check(&self) -> Result<(), String> {
-        self.writer.failure().map_or(Ok(()), |why| Err(cannot_write(&why)))
+    /// Begins an fsync of the writes so far, so that little is left for the freeze.
+    pub(crate) fn sync(&mut self) {
+        self.write_ready();
+        self.writer.sync();
     }
 
-    /// Ends the journal after the last write. Returns whether all writes are on disk.
-    fn finish(&mut self) -> Result<bool, String> {
-        if self.keys.is_empty() {
-            return Ok(true);
+    /// Whether the journal has the last write.
+    pub(crate) fn is_whole(&self) -> bool {
+        self.crc.is_none()
+    }
+
+    /// Whether the whole journal is on disk, or else all writes before the last [`Self::sync`].
+    pub(crate) fn is_on_disk(&self, job: JobName, config: &Config) -> Result<bool, String> {
+        let is_done = if self.is_whole() { self.writer.has_ended() } else { self.writer.is_synced() };
+        let is_moved = self.path != path_of(job, config, "");
+        match self.writer.failure().or(is_moved.then(|| "dir or dbfilename has changed".to_owned())) {
+            Some(why) => Err(format!("The journal of the import can't be written: {why}")),
+            None => Ok(is_done),
         }
+    }
+
+    fn finish(&mut self, end: Progress) {
+        self.ready.extend(end_line(end));
         self.write_ready();
         if let Some(crc) = self.crc.take() {
             self.writer.write(last_line(crc));
             self.writer.begin_to_finish();
         }
-        let has_ended = self.writer.has_ended();
-        self.check().map(|()| has_ended)
     }
 
     fn write_ready(&mut self) {
-        let piece = self.ready.take();
-        self.write(piece);
-    }
-
-    fn write(&mut self, piece: Vec<u8>) {
+        let piece = std::mem::replace(&mut self.ready, Vec::with_capacity(2 * PIECE));
         if let Some(crc) = &mut self.crc {
             *crc = crc64(*crc, &piece);
             self.writer.write(piece);
@@ -167,54 +144,51 @@ impl Journal {
 }
 
 impl Server<'_> {
-    /// Repeats the journal of an import for these slots. Replicas get it as one transaction, because a part
-    /// of it would undo writes that they have.
-    pub(crate) fn repeat_journal(&mut self, job: JobName, slots: &SlotSet) -> Result<(), String> {
-        let result = self.load_journal(job, slots);
-        if let (Err(_), Some(path)) = (&result, self.control.saves.journals.files.get(&job).cloned())
-            && !self.control.keep_journal(&path)
-        {
-            self.control.saves.journals.files.remove(&job);
+    /// Begins the journal of an import that has no key yet. An import without one waits for a snapshot.
+    pub(crate) fn begin_journal(&mut self, job: JobName, slots: SlotSet) {
+        if self.control.data_files() != DataFiles::Snapshot || self.journal_end().is_none() {
+            return;
         }
-        result
+        let [path, temporary] = ["", UNFINISHED].map(|end| path_of(job, &self.control.config, end));
+        let file =
+            Replacement { temporary, path: path.clone(), incremental_fsync: true, turn: Arc::default() };
+        if let Ok(writer) = FileWriter::start(file, &self.control.garbage) {
+            let journals = &mut self.control.saves.journals;
+            journals.files.insert(job, path.clone());
+            journals
+                .open
+                .insert(job, Journal { slots, path, writer, ready: first_line(VERSION), crc: Some(0) });
+        }
     }
 
-    fn load_journal(&mut self, job: JobName, slots: &SlotSet) -> Result<(), String> {
-        let Some(journal) = self.control.saves.journals.read(job)? else { return Ok(()) };
-        self.control.log.notice(&format!("Loading the journal of hand-over {job}"));
-        let (client, first) =
-            (self.register_repeater(format!("journal:{job}")), self.control.propagation.mark());
-        let mut reply = self.control.clients[client].outbox.lend();
-        // This runs within a step of the cluster, so no command may call it.
-        let cluster = self.control.cluster.take();
-        let result = self.run_journal(client, &mut reply, journal, slots);
-        self.control.cluster = cluster;
-        if !self.is_within_request() {
-            self.control.propagation.group(first);
+    /// Ends the journal of an import after its last write.
+    pub(crate) fn finish_journal(&mut self, job: JobName) {
+        self.hand_over();
+        let (end, open) = (self.journal_end(), &mut self.control.saves.journals.open);
+        match (open.get_mut(&job), end) {
+            (Some(journal), Some(end)) => journal.finish(end),
+            _ => drop(open.remove(&job)),
         }
-        self.control.clients[client].outbox.take_back(reply);
-        self.forget(client);
-        self.control.clients.remove(client);
-        result
     }
 
-    fn run_journal(
-        &mut self,
-        client: Place,
-        reply: &mut Reply,
-        mut journal: AofReader,
-        slots: &SlotSet,
-    ) -> Result<(), String> {
-        let mut result = Ok(());
-        while journal.read().map_err(|damage| damage.to_string())? {
-            let request = journal.request();
-            let command = self.control.commands.lookup(request).filter(|it| it.fits(request.len()));
-            let command = command.ok_or("it has an unknown command")?;
-            if command.keys(request).next().is_some_and(|key| slots.contains(key_slot(key))) {
-                result = result.and(self.run_imported(client, reply, command, request));
-            }
-        }
-        result
+    fn journal_end(&self) -> Option<Progress> {
+        self.control.replication.lineage().journal_end(&self.stream(), self.control.saves.progress)
+    }
+}
+
+impl Drop for Journal {
+    /// A job that ends first needs no file, and nothing would remove one that appears later.
+    fn drop(&mut self) {
+        self.writer.cancel();
+    }
+}
+
+/// Removes a file at once. Its blocks are freed when it is closed, which another thread waits for.
+fn remove(path: &Path) {
+    if let Ok(file) = std::fs::File::open(path)
+        && disk::remove_file(path).is_ok()
+    {
+        let _ = std::thread::Builder::new().spawn(move || drop(file));
     }
 }
 
@@ -228,10 +202,14 @@ fn path_of(job: JobName, config: &Config, end: &str) -> PathBuf {
     directory.join(format!("{prefix}{job}{end}"))
 }
 
-fn last_line(crc: u64) -> Vec<u8> {
-    format!("#crc64 {crc:016x}\r\n").into_bytes()
+fn first_line(number: u64) -> Vec<u8> {
+    format!("{}{number}\r\n", version::LINE_START).into_bytes()
 }
 
-fn cannot_write(why: &dyn std::fmt::Display) -> String {
-    format!("The journal of the import can't be written: {why}")
+fn end_line(end: Progress) -> Vec<u8> {
+    format!("#end {:016x} {:016x}\r\n", end.history, end.offset).into_bytes()
+}
+
+fn last_line(crc: u64) -> Vec<u8> {
+    format!("#crc64 {crc:016x}\r\n").into_bytes()
 }

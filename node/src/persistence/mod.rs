@@ -25,7 +25,7 @@ pub use appending::Aof;
 pub(crate) use appending::{Requests, RewriteOutcome, load_aof, write_gathered};
 pub(crate) use barrier::{Barrier, DataFiles, Waiter};
 pub use dump::{Dump, DumpStep};
-pub(crate) use journal::Journals;
+pub(crate) use journal::{Journals, load_journals};
 pub(crate) use loading::{LOADING, load_at_start};
 pub use loading::{Loading, load_rdb};
 pub(crate) use locks::{InUse, NameLocks};

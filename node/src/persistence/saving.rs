@@ -14,6 +14,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use slotproof_model::Progress;
+use slotproof_model::migration::JobName;
 use tokio::sync::Notify;
 
 use super::keeping::Keeper;
@@ -63,7 +64,7 @@ pub struct Saves {
     turn: Arc<Mutex<()>>,
     /// The files that no other server may write.
     pub(super) locks: NameLocks,
-    /// The writes of imports that follow a snapshot.
+    /// The imports that the snapshot may lack.
     pub(crate) journals: super::Journals,
     pub(super) keeper: Keeper,
 }
@@ -107,6 +108,8 @@ struct Running {
     changes: u64,
     /// How far its data goes, if it writes [`Saves::first_path`].
     progress: Option<Progress>,
+    /// The journals that it replaces.
+    journals: Vec<JobName>,
     /// Whether it writes another file than `dbfilename`.
     is_aside: bool,
     /// The ids of clients that wait for its end.
@@ -331,6 +334,7 @@ impl Server<'_> {
         self.spike("fork", begun);
         dump.expect_breaks(delay);
         let progress = is_first_path.then(|| self.progress());
+        let journals = self.replaced_journals();
         let (changes, saves) = (self.data.changes(), &mut self.control.saves);
         saves.running = Some(Running {
             number,
@@ -341,6 +345,7 @@ impl Server<'_> {
             advanced: begun,
             changes,
             progress,
+            journals,
             is_aside: other_name.is_some(),
             waiting: all,
             dump,
@@ -475,6 +480,7 @@ impl Server<'_> {
             Ok(()) => {
                 log.notice("DB saved on disk");
                 saves.results.note_saved(number, running.begun.elapsed());
+                saves.journals.retain(|job| !running.journals.contains(job));
                 saves.saved_changes = running.changes;
                 saves.progress = running.progress.unwrap_or(saves.progress);
                 saves.saved_unix = now;
@@ -561,12 +567,23 @@ impl Server<'_> {
         self.control.log_kept_files();
         match renamed.and_then(|()| disk::sync_directory(Path::new(&path))) {
             Ok(()) => {
+                let journals = self.replaced_journals();
+                self.control.saves.journals.retain(|job| !journals.contains(job));
                 self.counts_as_saved();
                 self.control.saves.progress = Progress::default();
             }
             Err(e) => {
                 self.control.log.warning(&format!("The dump of the master does not become {path}: {e}"))
             }
+        }
+    }
+
+    /// Returns the journals that a snapshot of the current data replaces. The copy of a replica may lack them.
+    fn replaced_journals(&self) -> Vec<JobName> {
+        let control = &*self.control;
+        match control.cluster.as_ref().is_none_or(|cluster| cluster.has_joined()) {
+            true => control.saves.journals.replaced_by(&control.moves.imports, &control.config),
+            false => Vec::new(),
         }
     }
 

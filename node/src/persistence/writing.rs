@@ -50,6 +50,7 @@ impl std::error::Error for WriteError {}
 
 enum Order {
     Write(Vec<u8>, SetAside),
+    Sync,
     Finish,
     GiveUp,
 }
@@ -68,6 +69,8 @@ pub struct FileWriter {
 struct Progress {
     /// Bytes that are not written yet.
     unwritten: AtomicUsize,
+    /// How many calls of [`FileWriter::sync`] have not had their fsync.
+    owed_syncs: AtomicUsize,
     /// Whether the file must not be replaced any more.
     unwanted: AtomicBool,
     result: Mutex<Option<Result<(), WriteError>>>,
@@ -123,6 +126,17 @@ impl FileWriter {
     /// How many bytes are not written yet.
     pub fn unwritten(&self) -> usize {
         self.progress.unwritten.load(Ordering::Relaxed)
+    }
+
+    /// Lets the thread bring the content so far to disk, still under its temporary name.
+    pub(super) fn sync(&self) {
+        self.progress.owed_syncs.fetch_add(1, Ordering::Relaxed);
+        let _ = self.orders.send(Order::Sync);
+    }
+
+    /// Whether each call of [`FileWriter::sync`] has had its effect.
+    pub(super) fn is_synced(&self) -> bool {
+        self.progress.owed_syncs.load(Ordering::Relaxed) == 0
     }
 
     /// Whether the thread has ended. Before [`FileWriter::finish`] this means that it has failed.
@@ -195,6 +209,12 @@ fn write(
                     file.sync_data().map_err(at("fsync"))?;
                     unsynced = 0;
                 }
+            }
+            Ok(Order::Sync) => {
+                if std::mem::take(&mut unsynced) > 0 {
+                    file.sync_data().map_err(at("fsync"))?;
+                }
+                progress.owed_syncs.fetch_sub(1, Ordering::Relaxed);
             }
             Ok(Order::Finish) => break,
             Ok(Order::GiveUp) | Err(_) => return Ok(false),

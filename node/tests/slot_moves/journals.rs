@@ -1,10 +1,10 @@
-//! A target with snapshots keeps the writes that reach it after its snapshot.
+//! The nodes of a target's shard that have snapshots keep an import in a journal.
 
 use std::path::PathBuf;
 
 use super::crashes::{has_proposed, repeat_until_proposed};
-use super::stage::{Node, Relay, content, fill, replicas_of};
-use crate::support::wait_for;
+use super::stage::{A, KEYS, Node, Relay, content, fill, pair, replicas_of};
+use crate::support::{field, wait_for};
 
 /// Most of these give another result when they run twice.
 const WRITES: [&str; 13] = [
@@ -23,7 +23,7 @@ const WRITES: [&str; 13] = [
     "INCR {a}count",
 ];
 
-/// A source, and a target with snapshots. The stream stops at the first probe, which follows that snapshot.
+/// A source, and a target with snapshots. The stream stops at the first probe, which follows the copy.
 fn masters() -> (Node, Node, Relay) {
     let (source, target, relay) = Relay::between("", "--enable-protected-configs yes", "ACK\r\n$1\r\n1\r\n");
     fill(&source);
@@ -118,16 +118,133 @@ fn a_journal_undoes_no_write_after_the_move() {
     crash(write, |target, _| assert_eq!(target.run("GET {a}n"), "\"later\""));
 }
 
+/// Returns two masters with snapshots. Each has so many keys that a move of `{a}` begins no save.
+fn large_shards(keys: usize) -> (Node, Node) {
+    let (source, target) = pair(Node::start("--save 3600 1"), Node::start("--save 3600 1"));
+    for (node, tag) in [(&source, "{b}"), (&target, "{06S}")] {
+        node.ok(&(0..keys).fold("MSET".to_owned(), |request, n| request + &format!(" {tag}{n} v")));
+    }
+    fill(&source);
+    (source, target)
+}
+
+fn hand_over(source: &Node, target: &Node) {
+    source.migrate(target);
+    [source, target].into_iter().for_each(|node| node.succeeds("handover"));
+    source.has_in_slot(0);
+}
+
+fn restart(node: &mut Node) {
+    node.restart();
+    node.shows("CLUSTER INFO", "cluster_state:ok");
+}
+
 #[test]
-fn a_damaged_journal_leaves_the_snapshot_as_it_is() {
-    let cut = |_: &Node, target: &Node| {
-        let file = std::fs::File::options().write(true).open(&journals(target)[0]).unwrap();
-        file.set_len(file.metadata().unwrap().len() / 2).unwrap();
-    };
-    crash(cut, |target, _| {
-        assert_eq!(target.run("MGET {a}n {a}s"), "[\"7\", \"text\"]");
-        assert!(target.dir.path().join("dump.rdb.journal.kept-1").exists());
+fn the_bytes_of_a_move_do_not_grow_with_the_keys_that_stay() {
+    let [few, many] = [300, 3000].map(|keys| {
+        let (source, target) = large_shards(keys);
+        let [other, replica] = replicas_of(&source, &target);
+        let nodes = [&source, &target, &other, &replica];
+        let saves = || nodes.map(|node| field(&mut node.client(), "INFO persistence", "rdb_saves"));
+        for (node, master) in [(&other, &target), (&replica, &source)] {
+            node.shows(&format!("CLUSTER REPLICAS {}", master.id), "slave");
+        }
+        let before = saves();
+        hand_over(&source, &target);
+        let bytes = [&target, &replica].map(|node| journals(node)[0].metadata().unwrap().len());
+        assert_eq!(saves(), before);
+        bytes
     });
+    assert_eq!(few, many);
+}
+
+#[test]
+fn journals_replace_the_slots_of_an_old_snapshot_in_the_order_of_the_moves() {
+    let (mut first, mut second) = large_shards(1000);
+    first.ok("SAVE");
+    for round in 0..3 {
+        hand_over(&first, &second);
+        second.run(&format!("DEL {}", KEYS[round + 3]));
+        hand_over(&second, &first);
+    }
+    assert_eq!(journals(&first).len(), 3);
+    let before = content(&first);
+    // A start must not use the journals up.
+    for _ in 0..2 {
+        restart(&mut first);
+        assert_eq!((content(&first), first.run("DBSIZE")), (before.clone(), ":1007".into()));
+    }
+    // This node has journals and no snapshot.
+    restart(&mut second);
+    assert_eq!(second.run(&format!("CLUSTER COUNTKEYSINSLOT {A}")), ":0");
+}
+
+#[test]
+fn a_journal_that_outlives_a_later_snapshot_is_not_loaded() {
+    let (source, mut target) = large_shards(300);
+    hand_over(&source, &target);
+    let journal = journals(&target).remove(0);
+    let bytes = std::fs::read(&journal).unwrap();
+    target.ok("SET {a}n later");
+    target.ok("SAVE");
+    assert!(!journal.exists());
+    std::fs::write(journal, bytes).unwrap();
+    restart(&mut target);
+    assert_eq!(field(&mut target.client(), "INFO cluster", "handover_records"), "1");
+    assert_eq!(target.run("GET {a}n"), "\"later\"");
+}
+
+#[test]
+fn a_journal_undoes_no_write_that_a_master_copies_from_its_replica() {
+    let (source, mut target) = large_shards(300);
+    let replica = Node::start("");
+    replica.follow(&target, &source);
+    hand_over(&source, &target);
+    let mut client = target.client();
+    assert_eq!([client.run("SET {a}n later"), client.run("WAIT 1 0")], ["+OK", ":1"]);
+    restart(&mut target);
+    assert_eq!(target.run("MGET {a}n {a}s"), "[\"later\", \"text\"]");
+}
+
+#[test]
+fn the_journal_of_a_replica_has_the_slots_after_its_master_is_lost() {
+    let (source, mut target) = large_shards(300);
+    let (mut replica, before) = (Node::start(""), content(&source));
+    replica.follow(&target, &source);
+    source.run("SETRANGE {a}long 500000 end");
+    source.run("EXPIRE {a}long 100000");
+    hand_over(&source, &target);
+    replica.shows("INFO cluster", "handover_open_records:0");
+    target.kill();
+    replica.restart();
+    replica.shows("CLUSTER FAILOVER TAKEOVER", "+OK");
+    replica.shows("DBSIZE", ":310");
+    replica.shows("CLUSTER INFO", "cluster_state:ok");
+    assert_eq!((content(&replica), replica.run("STRLEN {a}long")), (before, ":500003".into()));
+}
+
+#[test]
+fn a_node_does_not_start_with_a_damaged_journal() {
+    let (source, mut target) = large_shards(300);
+    let before = content(&source);
+    hand_over(&source, &target);
+    target.kill();
+    let journal = journals(&target).remove(0);
+    let whole = std::fs::read(&journal).unwrap();
+    let later = [b"#slotproof-format 3", &whole[19..]].concat();
+    for (bytes, why) in [
+        (&whole[..whole.len() / 2], "checksum is wrong"),
+        (&[], "first line is damaged"),
+        (&later, "version 3"),
+    ] {
+        std::fs::write(&journal, bytes).unwrap();
+        let log = target.fails_to_start();
+        assert!(log.contains("Fatal error loading the journal") && log.contains(why), "{log}");
+        assert_eq!(std::fs::read(&journal).unwrap(), bytes);
+    }
+    std::fs::write(&journal, whole).unwrap();
+    restart(&mut target);
+    assert_eq!(content(&target), before);
 }
 
 #[test]

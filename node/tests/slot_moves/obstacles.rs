@@ -46,15 +46,17 @@ fn a_node_that_cannot_save_is_named_and_goes_on_serving() {
     let replica = Node::start("");
     replica.follow(&target, &source);
     fill(&source);
+    source.run("SETRANGE {a}long 2000000 v");
     for node in [&target, &replica] {
-        // No file can replace a directory.
-        node.ok("SAVE");
-        let path = node.dir.path().join("dump.rdb");
-        std::fs::remove_file(&path).and_then(|()| std::fs::create_dir(&path)).expect("a directory");
+        let limit = |current| {
+            let limit = Rlimit { current, ..getrlimit(Resource::Fsize) };
+            prlimit(Some(Pid::from_child(&node.server.child)), Resource::Fsize, limit).expect("a limit")
+        };
+        let before = limit(Some(1_000_000));
         source.migrate(&target);
-        fails_early(&source, &node.id, "The snapshot can't be saved: Is a directory");
+        fails_early(&source, &node.id, "The journal of the import can't be written: File too large");
         assert_eq!(target.client().run_args(&[b"SET", b"", b"own"]), "+OK");
-        std::fs::remove_dir(&path).expect("removed");
+        limit(before.current);
     }
 }
 

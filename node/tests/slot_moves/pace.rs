@@ -23,20 +23,40 @@ fn the_source_announces_only_when_the_target_has_executed_its_writes() {
 }
 
 #[test]
-fn slow_saves_come_before_the_announcement_and_give_way_to_an_operator() {
+fn a_job_does_not_wait_for_a_running_save() {
     let (source, target) = pair(Node::start(""), Node::start("--save 3600 1"));
     let replica = Node::start("");
+    target.ok("MSET {06S}1 v {06S}2 v");
     replica.follow(&target, &source);
     fill(&source);
-    [&target, &replica].into_iter().for_each(|node| node.ok("CONFIG SET rdb-key-save-delay 50000000"));
-    source.migrate(&target);
     for node in [&target, &replica] {
-        node.shows("INFO persistence", "rdb_bgsave_in_progress:1");
-        node.ok("CONFIG SET rdb-key-save-delay 0");
-        target.shows("CLUSTER GETSLOTMIGRATIONS", "catching-up");
-        assert_unannounced(&source);
-        node.ok("SAVE");
+        node.ok("CONFIG SET rdb-key-save-delay 600000000");
+        node.run("BGSAVE");
     }
+    source.migrate(&target);
+    source.succeeds("handover");
+    for node in [&target, &replica] {
+        assert_eq!(field(&mut node.client(), "INFO persistence", "rdb_bgsave_in_progress"), "1");
+    }
+}
+
+#[test]
+fn a_target_that_gets_files_during_the_copy_saves_before_the_announcement_and_gives_way_to_an_operator() {
+    let (source, target, relay) = Relay::between("", "", "SNAPSHOT-EOF");
+    fill(&source);
+    // The relay holds back only its last piece.
+    source.run("SETRANGE {a}long 200000 v");
+    source.migrate(&target);
+    relay.has_stopped();
+    target.shows("CLUSTER GETSLOTMIGRATIONS", "receiving-snapshot");
+    target.ok("SAVE");
+    target.ok("CONFIG SET rdb-key-save-delay 50000000");
+    relay.go_on();
+    target.shows("INFO persistence", "rdb_bgsave_in_progress:1");
+    target.ok("CONFIG SET rdb-key-save-delay 0");
+    target.shows("CLUSTER GETSLOTMIGRATIONS", "catching-up");
+    assert_unannounced(&source);
+    target.ok("SAVE");
     source.succeeds("handover");
 }
 

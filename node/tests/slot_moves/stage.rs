@@ -54,6 +54,13 @@ impl Node {
         self.server = spawn(&self.program, &self.options, self.server.port);
     }
 
+    /// Starts a process on the files of a killed one, and returns its log when it has failed.
+    pub(super) fn fails_to_start(&self) -> String {
+        let ended = Command::new(&self.program).args(&self.options).output().expect("started");
+        assert_eq!(ended.status.code(), Some(1));
+        String::from_utf8_lossy(&ended.stdout).into_owned()
+    }
+
     pub(crate) fn kill(&mut self) {
         self.server.child.kill().expect("killed");
         self.server.child.wait().expect("ended");

@@ -78,11 +78,6 @@ impl<K: Keys, H: Host<K>> Connecting<K> for H {}
 pub(crate) trait Connecting<K: Keys>: Waiting<K> {
     /// Executes those effects of a step for jobs that are about a connection or the data.
     fn execute_job_effects(&self, s: &mut Self::State, node: usize, effects: &[JobEffect]) {
-        for effect in effects {
-            if let JobEffect::Ended { job, .. } = effect {
-                self.load_journal(s, node, job);
-            }
-        }
         effects.iter().for_each(|effect| self.execute_job_effect(s, node, effect));
     }
 
@@ -180,7 +175,7 @@ pub(crate) trait Connecting<K: Keys>: Waiting<K> {
     /// Takes the next item out of a connection, and stores a key. `effects` are the answer of the core to
     /// [`Connection::next_input`]. The host executes them afterwards.
     fn read_item(&self, s: &mut Self::State, (n, end): (usize, usize), effects: &[JobEffect]) {
-        let (job, here) = (self.connections(s)[n].job, &self.connections(s)[n].ends[end]);
+        let here = &self.connections(s)[n].ends[end];
         let (node, item, is_first) = (here.node, here.inbox[0].clone(), here.state == EndState::Pending);
         self.change_connections(s, |all| {
             all[n].ends[end].inbox.pop_front();
@@ -190,7 +185,6 @@ pub(crate) trait Connecting<K: Keys>: Waiting<K> {
         });
         if let Item::Key(key, value) = item {
             let change = self.new_change(s, key, value, false);
-            self.add_to_journal(s, node, job, change);
             self.change_key(s, node, change);
             self.tell_core(s, node);
         }

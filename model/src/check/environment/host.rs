@@ -12,7 +12,7 @@ use crate::config::Config;
 use crate::state::{NodeState, Saved};
 use crate::types::address::Address;
 use crate::types::id::NodeId;
-use crate::types::slot::Slot;
+use crate::types::slot::{Slot, SlotSet};
 
 /// A value that can be a part of a world's state.
 pub(crate) trait Stored: Clone + Debug + Eq + Hash + Serialize + DeserializeOwned {}
@@ -70,6 +70,8 @@ pub(crate) trait Host<K: Keys> {
     fn value(&self, s: &Self::State, node: usize, key: usize) -> K::Value;
     /// Returns whether [`Data::keys`] has a key.
     fn has_keys(&self, s: &Self::State, node: usize) -> bool;
+    /// Returns the keys that `new` has in some slots, and those that `old` has in the others.
+    fn with_slots_of(&self, s: &Self::State, old: &K::Image, new: &K::Image, slots: &SlotSet) -> K::Image;
     /// Returns a new change. `is_acknowledged` says that a client relies on it.
     fn new_change(
         &self,
@@ -78,7 +80,6 @@ pub(crate) trait Host<K: Keys> {
         value: K::Value,
         is_acknowledged: bool,
     ) -> K::Change;
-    fn read_change(&self, s: &Self::State, change: K::Change) -> (usize, K::Value);
     /// Shows a change to the core and to the properties. Without histories, `is_saved` makes it durable.
     fn show_change(&self, s: &mut Self::State, node: usize, change: K::Change, is_saved: bool);
     /// Shows [`Data::keys`] to the core and to the properties.

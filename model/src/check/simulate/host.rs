@@ -15,7 +15,7 @@ use crate::config::Config;
 use crate::state::{NodeState, Saved};
 use crate::types::address::Address;
 use crate::types::id::NodeId;
-use crate::types::slot::Slot;
+use crate::types::slot::{Slot, SlotSet};
 
 pub(super) struct Simulation<'a>(PhantomData<Run<'a>>);
 
@@ -43,6 +43,7 @@ impl Setup {
     }
 }
 
+type Image = <Followed as Keys>::Image;
 type Change = <Followed as Keys>::Change;
 
 impl<'r> Host<Followed> for Simulation<'r> {
@@ -119,8 +120,11 @@ impl<'r> Host<Followed> for Simulation<'r> {
         (key, value)
     }
 
-    fn read_change(&self, _: &Run<'r>, change: Change) -> Change {
-        change
+    fn with_slots_of(&self, _: &Run<'r>, old: &Image, new: &Image, slots: &SlotSet) -> Image {
+        let kept = old.iter().filter(|(_, it)| !slots.contains(it.slot));
+        kept.chain(new.iter().filter(|(_, it)| slots.contains(it.slot)))
+            .map(|(key, it)| (*key, *it))
+            .collect()
     }
 
     fn show_change(&self, run: &mut Run<'r>, at: usize, change: Change, _: bool) {

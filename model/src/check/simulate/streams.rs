@@ -108,6 +108,9 @@ impl Run<'_> {
 
     /// Ends the saves that a node waits for.
     pub(super) fn tend_files(&mut self, at: usize) {
+        if self.nodes[at].data.history.files.as_ref().is_some_and(|it| it.has_unsynced_journal()) {
+            host().fsync(self, at);
+        }
         host().watch_files(self, at);
         if host().must_save(self, at) {
             host().save(self, at, self.nodes[at].core.job_notices());

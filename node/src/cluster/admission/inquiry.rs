@@ -20,7 +20,7 @@ use super::remarks::Remarks;
 use crate::config::key;
 use crate::engine::{Control, Shared};
 use crate::net::{Client, Dialer, Login, probe};
-use crate::persistence::Loading;
+use crate::persistence::{Loading, load_journals};
 use crate::replication::copy_from_replica;
 use crate::trace::{ShardEvent, TraceWriter, Tracer};
 
@@ -199,6 +199,7 @@ impl Inquiry {
         if is_copied {
             shared.borrow().control.log.notice(&format!("I have copied the data of my replica {replica}"));
             shared.borrow_mut().control.note_files_unused();
+            load_journals(shared).await?;
         }
         Ok(is_copied)
     }

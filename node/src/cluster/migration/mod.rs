@@ -25,7 +25,9 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::{Rc, Weak};
 
-use slotproof_model::migration::{End, Job, JobEffect, JobInput, JobName, JobTimer, Message, Role, Stage};
+use slotproof_model::migration::{
+    End, Job, JobEffect, JobInput, JobName, JobTimer, Message, Notice, Role, Stage,
+};
 use slotproof_model::pace::{GRANTED_MS, PAUSE_MS};
 use slotproof_model::{NodeId, SLOTS, Slot, SlotSet};
 use tokio::task::{AbortHandle, spawn_local};
@@ -34,7 +36,6 @@ use super::Cluster;
 use super::bus::clocks::Millis;
 use super::bus::tasks::Node;
 use crate::engine::{Close, Inflow, Outflow, Place, Server, Shared};
-use crate::persistence::Journals;
 use crate::resp::{OwnedArgs, write_request};
 use commands::Entry;
 pub(super) use commands::command;
@@ -85,7 +86,6 @@ struct Transfer {
 pub(super) fn start(shared: &Shared, node: &Node, server: &mut Server<'_>) {
     let mut cluster = node.borrow_mut();
     cluster.transfers.node = Rc::downgrade(node);
-    server.control.saves.journals = Journals::find(&server.control.config);
     let imports = std::mem::take(&mut server.control.moves.imports);
     if !imports.is_empty() {
         cluster.job_input(server, JobInput::Loaded(imports));
@@ -118,6 +118,14 @@ impl Cluster {
                 let reason = self.inflow(server, &job).and_then(|inflow| inflow.refusal.take());
                 self.fail(server, JobInput::DataRefused(job), job, reason);
             }
+            JobInput::FromMaster(Notice::Importing { job, .. }) if self.core.job(&job).is_none() => {
+                self.job_input(server, input);
+                self.begin_journal(server, job);
+            }
+            JobInput::FromMaster(Notice::Handover(ref terms)) => {
+                server.finish_journal(terms.job);
+                self.job_input(server, input);
+            }
             JobInput::Flushed if is_idle => {}
             JobInput::Loaded(imports) if imports.is_empty() && is_idle => {}
             input => drop(self.job_input(server, input)),
@@ -136,12 +144,26 @@ impl Cluster {
         let stage = transfer.entry.job.stage;
         let agrees_on_valkey = stage == Stage::WaitingForAck && message != Message::HandOver;
         let ends_data = matches!(message, Message::Paused | Message::Frozen { .. });
+        if ends_data {
+            // Its fsync runs while the step saves the record.
+            server.finish_journal(job);
+        }
         self.job_input(server, JobInput::Received { job, message });
         let has_moved_on = self.core.job(&job).is_some_and(|job| job.stage != stage);
+        if has_moved_on && stage == Stage::WaitingForAck && !agrees_on_valkey {
+            self.begin_journal(server, job);
+        }
         if let Some(inflow) = self.inflow(server, &job).filter(|_| has_moved_on) {
             inflow.takes_data |= stage == Stage::WaitingForAck;
             inflow.takes_data &= !ends_data;
             inflow.waits_for_file |= agrees_on_valkey;
+        }
+    }
+
+    /// Begins the journal of an import. A second copy has no freeze at which a journal would end.
+    fn begin_journal(&self, server: &mut Server<'_>, name: JobName) {
+        if let Some(job) = self.core.job(&name).filter(|_| !self.core.is_second_copy(&name)) {
+            server.begin_journal(name, job.slots.clone());
         }
     }
 
@@ -189,7 +211,6 @@ impl Cluster {
         }
         self.note_jobs(server);
         self.note_failures(server);
-        self.complete_loaded_imports(server);
         let has_effects = !self.job_queue.effects.is_empty();
         while let Some(effect) = self.job_queue.effects.pop_front() {
             self.job_effect(server, effect);
@@ -248,24 +269,6 @@ impl Cluster {
             {
                 transfer.task = None;
                 outflow.wake.notify_one();
-            }
-        }
-    }
-
-    /// Adds its journal to an import from the files that ends in this step, before clients and replicas hear of
-    /// that end. Until then a copy of another node may replace the data.
-    fn complete_loaded_imports(&self, server: &mut Server<'_>) {
-        let mine = &self.core.myself().slots;
-        for effect in &self.job_queue.effects {
-            if let JobEffect::Ended { job, .. } = effect
-                && job.role == Role::Tracking
-                && job.slots.iter().any(|slot| mine.contains(slot))
-                && let Err(why) = server.repeat_journal(job.name, mine)
-            {
-                self.log.warning(&format!(
-                    "The last writes of hand-over {} may be lost, because its journal can't be loaded: {why}",
-                    job.name
-                ));
             }
         }
     }

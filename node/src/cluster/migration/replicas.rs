@@ -116,7 +116,9 @@ impl Cluster {
     /// Brings up to date what this node tells its master.
     pub(in crate::cluster) fn report_to_master(&self, server: &mut Server<'_>) {
         let copied = self.core.jobs().iter().filter(|job| matches!(job.stage, Stage::Saving | Stage::Saved));
-        let imports = copied.map(|job| (job.name, job.stage == Stage::Saved)).collect();
+        let is_journalled = |job| self.transfers.open.get(job).is_some_and(|it| it.waits.is_journalled);
+        let imports =
+            copied.map(|job| (job.name, job.stage == Stage::Saved || is_journalled(&job.name))).collect();
         let of_files = || self.transfers.open.values().find_map(|transfer| transfer.waits.fault.clone());
         server.control.set_report(Report { imports, fault: self.config_fault().or_else(of_files) });
     }

@@ -9,6 +9,7 @@ use super::probes::{Lag, Probes};
 use super::replicas::Need;
 use crate::cluster::Cluster;
 use crate::cluster::bus::clocks::Millis;
+use crate::config::key;
 use crate::engine::{IMPORT_LACKS_MEMORY, Server};
 use crate::persistence::{Barrier, DataFiles, Waiter};
 
@@ -24,6 +25,8 @@ pub(super) struct Waits {
     pub(super) current: Option<(Need, Millis)>,
     obstructed_since: Option<Millis>,
     pub(super) probes: Probes,
+    /// At a replica: whether its journal has had an fsync behind the snapshot.
+    pub(super) is_journalled: bool,
     /// At a replica: why its files can't be written.
     pub(super) fault: Option<String>,
 }
@@ -45,8 +48,8 @@ impl Cluster {
         self.transfers.open.entry(name).and_modify(|transfer| transfer.waits = waits);
         match input {
             Ok(Some(input)) => drop(self.job_input(server, input)),
+            _ if job.role == Role::Tracking => self.report_to_master(server),
             Ok(None) => {}
-            Err(_) if job.role == Role::Tracking => self.report_to_master(server),
             Err(why) => self.fail(server, JobInput::DataRefused(name), name, Some(why)),
         }
     }
@@ -107,7 +110,10 @@ impl Cluster {
     fn begin_wait(&self, server: &mut Server<'_>, job: &Job, waits: &mut Waits) -> (Need, Millis) {
         *waits.current.get_or_insert_with(|| {
             server.hand_over();
+            // Without a journal, the last writes need a further snapshot.
+            waits.files.take_if(|_| job.stage == Stage::Securing);
             waits.files.iter_mut().for_each(|files| server.extend_barrier(files));
+            server.control.saves.journals.open.entry(job.name).and_modify(|journal| journal.sync());
             let offset = server.control.replication_offset();
             if job.waits_for() != Some(Wait::Durable) {
                 server.ask_for_offsets();
@@ -116,24 +122,25 @@ impl Cluster {
         })
     }
 
-    /// Whether the files have the import so far. The writes behind a snapshot count when the last one has arrived.
+    /// Whether the files have the import so far. A start can load only a whole journal.
     fn is_in_files(&self, server: &mut Server<'_>, job: &Job, waits: &mut Waits) -> Result<bool, String> {
-        self.begin_wait(server, job, waits);
+        let (_, since) = self.begin_wait(server, job, waits);
         let control = &mut *server.control;
-        if job.role == Role::Target
-            && job.is_handover
-            && !control.saves.journals.open.contains_key(&job.name)
-            && control.data_files() == DataFiles::Snapshot
-        {
-            control.saves.journals.begin(job.name, &control.config, &control.garbage)?;
-            // An earlier snapshot would leave a gap.
-            waits.files = None;
+        if control.data_files() != DataFiles::Snapshot {
+            control.saves.journals.open.remove(&job.name);
         }
-        let files = waits.files.get_or_insert_with(|| server.barrier());
-        if !server.reach_barrier(files, Waiter::Import)? {
-            return Ok(false);
+        let Some(journal) = control.saves.journals.open.get(&job.name) else {
+            waits.is_journalled = false;
+            let files = waits.files.get_or_insert_with(|| server.barrier());
+            return server.reach_barrier(files, Waiter::Import);
+        };
+        let is_on_disk = journal.is_on_disk(job.name, &control.config)?;
+        waits.is_journalled |= is_on_disk;
+        let stall_ms = control.config.int(key::REPL_TIMEOUT).unsigned_abs().saturating_mul(1000);
+        if !is_on_disk && !journal.is_whole() && self.now() - since > stall_ms {
+            return Err("The journal of the import can't be written: the disk does not answer".to_owned());
         }
-        server.control.saves.journals.is_ready(job.name, &server.control.config, job.stage == Stage::Securing)
+        Ok(is_on_disk && (journal.is_whole() || job.waits_for() != Some(Wait::Durable)))
     }
 
     /// Answers a probe if the files and the replicas of this target have the data before it. Returns

@@ -57,8 +57,8 @@ impl Server<'_> {
         stall: Duration,
     ) -> Result<bool, String> {
         let Saves { results, running, .. } = &mut self.control.saves;
-        if results.saved >= first {
-            return Ok(true);
+        if results.saved >= first || waiter == Waiter::IdleRecord {
+            return Ok(results.saved >= first);
         }
         let failure = results.failed.clone().filter(|(number, _)| *number >= first);
         let is_urgent = waiter == Waiter::Import && failure.is_none();

@@ -3,8 +3,8 @@
 use super::{Data, Detail, Entry, File, Files, imports_of};
 use crate::check::environment::host::{Host, Keys, Process};
 use crate::check::scenario::DataFiles;
-use crate::migration::{Notice, Stage};
-use crate::shard::{FilePlace, Origin, file_report};
+use crate::migration::Notice;
+use crate::shard::{FilePlace, Origin, file_report, journal};
 use crate::types::files::Progress;
 
 impl<K: Keys, H: Host<K>> Saving<K> for H {}
@@ -44,7 +44,9 @@ pub(crate) trait Saving<K: Keys>: Host<K> {
     /// Saves a snapshot, or ends the rewrite of an append-only file.
     fn save(&self, s: &mut Self::State, node: usize, notices: Vec<Notice>) {
         let file = self.current_file(s, node, notices);
+        let has_joined = self.process(s, node) != Process::Starts;
         self.change_files(s, node, |files| {
+            files.journals.retain(|it| !has_joined || !journal::is_replaced(it.job, &file.imports));
             (files.written, files.durable, files.is_rewriting) = (file.clone(), file, false);
         });
     }
@@ -53,9 +55,7 @@ pub(crate) trait Saving<K: Keys>: Host<K> {
     fn fsync(&self, s: &mut Self::State, node: usize) {
         self.change_files(s, node, |files| {
             files.durable = files.written.clone();
-            for whole in files.barriers.iter().filter(|it| it.stage == Some(Stage::Securing)) {
-                files.journal.iter_mut().for_each(|it| it.is_durable |= it.job == whole.job);
-            }
+            files.journals.iter_mut().for_each(|it| it.is_durable = it.whole.is_some());
         });
     }
 

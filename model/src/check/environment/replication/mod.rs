@@ -6,6 +6,7 @@
 
 pub(crate) mod files;
 pub(crate) mod held;
+mod journals;
 pub(crate) mod start;
 pub(crate) mod stream;
 pub(crate) mod sync;
@@ -13,7 +14,8 @@ pub(crate) mod waits;
 
 use serde::{Deserialize, Serialize};
 
-use self::waits::{Barrier, Journalled};
+use self::journals::Journal;
+use self::waits::Barrier;
 use super::host::Keys;
 use crate::check::scenario::DataFiles;
 use crate::migration::Notice;
@@ -118,7 +120,7 @@ pub(crate) struct Files<K: Keys> {
     /// The last report that each other node has got, by its position.
     pub(crate) reports: Vec<FileReport>,
     pub(crate) barriers: Vec<Barrier>,
-    pub(crate) journal: Vec<Journalled<K>>,
+    pub(crate) journals: Vec<Journal<K>>,
 }
 
 /// The content of a data file.
@@ -192,7 +194,7 @@ impl<K: Keys> Data<K> {
 impl<K: Keys> Files<K> {
     /// Returns durable files, of which none of these nodes has heard.
     pub(crate) fn new(written: File<K>, nodes: usize) -> Self {
-        let (reports, barriers, journal) = (vec![FileReport::default(); nodes], Vec::new(), Vec::new());
+        let (reports, barriers, journals) = (vec![FileReport::default(); nodes], Vec::new(), Vec::new());
         Self {
             durable: written.clone(),
             written,
@@ -201,7 +203,7 @@ impl<K: Keys> Files<K> {
             boot: 1,
             reports,
             barriers,
-            journal,
+            journals,
         }
     }
 }

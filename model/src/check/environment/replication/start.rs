@@ -10,7 +10,7 @@ use crate::check::scenario::DataFiles;
 use crate::shard::admission::{Admission, Objection};
 use crate::shard::{
     Answer, Contact, Event, Inquiry, InquiryEvent, Lineage, Origin, Outcome, Own, ReplicaData, Request, Seed,
-    Service,
+    Service, journal,
 };
 use crate::state::Saved;
 use crate::types::address::Flags;
@@ -59,7 +59,7 @@ pub(crate) trait Starting<K: Keys>: Syncing<K> {
                 (files.written, files.durable) = (backup.clone(), backup);
             }
             (files.is_rewriting, files.barriers) = (false, Vec::new());
-            files.journal.retain(|it| it.is_durable);
+            files.journals.retain(|it| it.is_durable);
             let saved = self.table(s, node);
             let me = saved.nodes.iter().find(|it| it.id == saved.me && it.flags.any(Flags::REPLICA));
             new.master = me.and_then(|me| self.node_named(s, &me.master?));
@@ -72,7 +72,29 @@ pub(crate) trait Starting<K: Keys>: Syncing<K> {
             new.files = Some(files);
         }
         self.change_data(s, node, |data| *data = new);
+        self.load_journals(s, node);
         self.note_loaded(s, node);
+    }
+
+    /// Adds the journals that its data lacks to a node that has not joined.
+    fn load_journals(&self, s: &mut Self::State, node: usize) {
+        let (data, has_keys) = (self.data(s, node), self.has_keys(s, node));
+        let Some(files) = data.files.as_ref().filter(|it| !it.journals.is_empty()) else { return };
+        let (journals, origin, imports) =
+            (files.journals.clone(), data.lineage.origin(has_keys), data.imports.clone());
+        for (job, slots) in self.core(s, node).journalled_imports() {
+            if let Some((keys, end)) =
+                journals.iter().find(|it| it.job == job).and_then(|it| it.whole.clone())
+                && journal::is_lacking(job, Some(end), &origin, &imports)
+            {
+                self.drive_with_seed(s, node, |seed| Event::LoadsJournal { has_keys, end, seed });
+                let keys = self.with_slots_of(s, &self.data(s, node).keys, &keys, &slots);
+                self.change_data(s, node, |data| {
+                    data.keys = keys;
+                    journal::reopen(job, &slots, &mut data.imports);
+                });
+            }
+        }
     }
 
     /// Lets the reports of a node that has not joined promise what it has loaded.
@@ -125,6 +147,7 @@ pub(crate) trait Starting<K: Keys>: Syncing<K> {
             self.save(s, node, dump.notices.clone());
         }
         self.change_data(s, node, |data| data.imports = imports_of(dump.notices));
+        self.load_journals(s, node);
         self.note_loaded(s, node);
         Some(replica)
     }

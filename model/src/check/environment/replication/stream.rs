@@ -1,6 +1,6 @@
 //! The stream of a node: what a master adds to it, what a replica repeats, and what the core hears of that.
 
-use super::files::Saving;
+use super::journals::Journalling;
 use super::{Entry, Feed};
 use crate::check::environment::host::{Host, Keys};
 use crate::input::Input;
@@ -10,7 +10,7 @@ use crate::types::slot::{Slot, SlotSet};
 
 impl<K: Keys, H: Host<K>> Streaming<K> for H {}
 
-pub(crate) trait Streaming<K: Keys>: Saving<K> {
+pub(crate) trait Streaming<K: Keys>: Journalling<K> {
     /// Gives an event to the lineage of a node, and does what it asks for.
     fn drive(&self, s: &mut Self::State, node: usize, event: Event) -> Outcome {
         if !self.has_histories(s) {
@@ -124,6 +124,9 @@ pub(crate) trait Streaming<K: Keys>: Saving<K> {
         if entry.is_write() {
             self.append_to_file(s, node, Some(&entry));
         }
+        if let Entry::Notice(notice) = &entry {
+            self.note_in_journal(s, node, notice);
+        }
     }
 
     fn extend_stream(&self, s: &mut Self::State, node: usize, entry: &Entry<K>) {
@@ -161,6 +164,9 @@ pub(crate) trait Streaming<K: Keys>: Saving<K> {
         if self.has_histories(s) && entry.is_write() {
             self.drive(s, node, Event::Repeats(self.data(s, node).stream.offset));
             self.append_to_file(s, node, Some(&entry));
+        }
+        if let Entry::Notice(notice) = &entry {
+            self.note_in_journal(s, node, notice);
         }
         Some(entry)
     }

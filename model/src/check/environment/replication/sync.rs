@@ -125,6 +125,7 @@ pub(crate) trait Syncing<K: Keys>: Waiting<K> {
     fn take_dump(&self, s: &mut Self::State, node: usize, dump: &Dump<K>) {
         self.drive(s, node, Event::DumpLoaded { id: dump.id.clone(), offset: dump.offset });
         self.change_data(s, node, |data| data.keys = dump.keys.clone());
+        self.change_files(s, node, |files| files.journals.retain(|it| it.whole.is_some()));
     }
 
     fn link_up(&self, s: &mut Self::State, node: usize) {

@@ -9,7 +9,7 @@ use super::stream::Streaming;
 use crate::check::environment::host::{Host, Keys};
 use crate::check::scenario::DataFiles;
 use crate::config::Config;
-use crate::migration::{Handover, Job, JobInput, JobName, Role, Stage, Wait};
+use crate::migration::{Handover, Job, JobInput, JobName, Stage, Wait};
 use crate::types::id::NodeId;
 
 /// Stands for the data of the moment at which a job has entered a stage, or without one, at which its
@@ -20,15 +20,6 @@ pub(crate) struct Barrier {
     pub(super) stage: Option<Stage>,
     /// Whether that data is durable.
     is_reached: bool,
-}
-
-/// A write of an import that follows its copy, at a target with snapshots.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(bound = "")]
-pub(crate) struct Journalled<K: Keys> {
-    pub(super) job: JobName,
-    pub(crate) change: K::Change,
-    pub(crate) is_durable: bool,
 }
 
 impl<K: Keys, H: Host<K>> Waiting<K> for H {}
@@ -44,21 +35,23 @@ pub(crate) trait Waiting<K: Keys>: Streaming<K> {
         let barrier = |(job, stage)| {
             let has_all = || match self.kind_of_files(s) {
                 DataFiles::AppendOnly => !files.is_rewriting && files.durable == files.written,
-                DataFiles::Snapshot if stage == Some(Stage::Securing) => {
-                    files.journal.iter().all(|it| it.job != job || it.is_durable)
-                }
-                _ => files.durable == self.current_file(s, node, core.job_notices()),
+                _ => match files.journal_for(job, stage) {
+                    // The fsyncs before the freeze only keep it short.
+                    Some(journal) => journal.is_durable || stage == Some(Stage::CatchingUp),
+                    None => files.durable == self.current_file(s, node, core.job_notices()),
+                },
             };
             Barrier { job, stage, is_reached: self.is_in_files(s, node, job, stage) || has_all() }
         };
         let barriers: Vec<Barrier> =
             of_jobs.chain(closed.map(|it| (it.terms().job, None))).map(barrier).collect();
-        let mut journal = files.journal.clone();
-        journal.retain(|it| {
-            core.job(&it.job).is_some() || core.handovers().iter().any(|of| of.terms().job == it.job)
+        let mut journals = files.journals.clone();
+        journals.retain(|it| {
+            let has_record = core.handovers().iter().any(|of| of.terms().job == it.job);
+            it.whole.is_none() || core.job(&it.job).is_some() || has_record
         });
-        if (&barriers, &journal) != (&files.barriers, &files.journal) {
-            self.change_files(s, node, |files| (files.barriers, files.journal) = (barriers, journal));
+        if (&barriers, &journals) != (&files.barriers, &files.journals) {
+            self.change_files(s, node, |files| (files.barriers, files.journals) = (barriers, journals));
         }
     }
 
@@ -75,9 +68,9 @@ pub(crate) trait Waiting<K: Keys>: Streaming<K> {
     /// Returns whether a node has begun a snapshot or a rewrite, which ends sooner or later.
     fn must_save(&self, s: &Self::State, node: usize) -> bool {
         let (data, has_snapshots) = (self.data(s, node), self.kind_of_files(s) == DataFiles::Snapshot);
-        let waits = |it: &Barrier| has_snapshots && !it.is_reached && it.stage != Some(Stage::Securing);
-        !data.is_loading()
-            && data.files.as_ref().is_some_and(|it| it.is_rewriting || it.barriers.iter().any(waits))
+        let Some(files) = data.files.as_ref().filter(|_| !data.is_loading()) else { return false };
+        let waits = |it: &Barrier| !it.is_reached && files.journal_for(it.job, it.stage).is_none();
+        files.is_rewriting || has_snapshots && files.barriers.iter().any(waits)
     }
 
     /// Returns the input that ends the wait of a job, if it can end now.
@@ -101,32 +94,6 @@ pub(crate) trait Waiting<K: Keys>: Streaming<K> {
         match records.iter().all(|it| is_ready(&it)) {
             true => vec![JobInput::Tidy],
             false => records.iter().filter(is_ready).map(|it| JobInput::TidyUp(it.terms().job)).collect(),
-        }
-    }
-
-    /// Adds a write of an import to the journal, if the target keeps one.
-    fn add_to_journal(&self, s: &mut Self::State, node: usize, job: JobName, change: K::Change) {
-        let has_copy = |it: &Job| it.is_handover && it.stage != Stage::ReceivingSnapshot;
-        if self.kind_of_files(s) == DataFiles::Snapshot && self.core(s, node).job(&job).is_some_and(has_copy)
-        {
-            self.change_files(s, node, |files| {
-                files.journal.push(Journalled { job, change, is_durable: false })
-            });
-        }
-    }
-
-    /// Repeats the journal of an import that ends, if it came from files and the node has its slots.
-    fn load_journal(&self, s: &mut Self::State, node: usize, job: &Job) {
-        if self.kind_of_files(s) != DataFiles::Snapshot || job.role != Role::Tracking {
-            return;
-        }
-        let journal = self.data(s, node).files.as_ref().map_or(Vec::new(), |files| files.journal.clone());
-        for write in journal.iter().filter(|it| it.job == job.name && it.is_durable) {
-            let (key, value) = self.read_change(s, write.change);
-            if self.core(s, node).myself().slots.contains(self.slot_of(s, key)) {
-                let change = self.new_change(s, key, value, false);
-                self.change_key(s, node, change);
-            }
         }
     }
 }

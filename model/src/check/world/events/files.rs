@@ -30,7 +30,7 @@ impl World {
                 &mut next,
             );
         }
-        if files.durable != files.written || has_room && files.journal.iter().any(|it| !it.is_durable) {
+        if files.durable != files.written || has_room && files.has_unsynced_journal() {
             let mut next = s.next();
             self.fsync(&mut next, node);
             self.watch_files(&mut next, node);
@@ -67,12 +67,11 @@ impl World {
         }
     }
 
-    /// Removes the files from which no start can follow, so that they make no further states. A journal is
-    /// also read after the start.
+    /// Removes the files from which no start can follow, so that they make no further states.
     pub(crate) fn forget_unread_files(&self, s: &mut Rest) {
         for node in (0..self.shape.nodes).filter(|_| self.shape.streams) {
             if !self.may_start_again(s, node) {
-                self.change_data(s, node, |data| data.files.take_if(|it| it.journal.is_empty()));
+                self.change_data(s, node, |data| data.files = None);
             } else if !self.may_strike(s, node, &[FaultKind::Power]) {
                 self.change_files(s, node, |files| files.durable = files.written.clone());
                 if self.data(s, node).files.as_ref().is_some_and(|it| !it.barriers.is_empty()) {

@@ -13,7 +13,7 @@ use crate::config::Config;
 use crate::state::{NodeState, Saved};
 use crate::types::address::Address;
 use crate::types::id::NodeId;
-use crate::types::slot::Slot;
+use crate::types::slot::{Slot, SlotSet};
 
 impl Host<Labels> for World {
     type State = Rest;
@@ -91,6 +91,13 @@ impl Host<Labels> for World {
     }
 
     #[inline]
+    fn with_slots_of(&self, s: &Rest, old: &Writes, new: &Writes, slots: &SlotSet) -> Writes {
+        let writes = self.shards(s).writes.iter().enumerate();
+        let chosen = writes.filter(|(_, it)| slots.contains(self.slot_of(s, it.key.into())));
+        let chosen: Writes = chosen.map(|(number, _)| 1 << number).sum();
+        old & !chosen | new & chosen
+    }
+
     fn new_change(&self, s: &mut Rest, key: usize, label: Label, is_acknowledged: bool) -> Change {
         let write =
             Write { key: key as u8, label, is_last: is_acknowledged && self.excuses && self.shape.jobs };
@@ -103,11 +110,6 @@ impl Host<Labels> for World {
             all.writes.push(write);
             Change::Numbered(all.writes.len() as u8 - 1)
         })
-    }
-
-    fn read_change(&self, s: &Rest, change: Change) -> (usize, Label) {
-        let write = self.write_of(s, change);
-        (write.key.into(), write.label)
     }
 
     #[inline]

@@ -88,8 +88,7 @@ impl World {
             if !files.written.imports.is_empty() {
                 add(Topic::Condition, "open imports in its files", files.written.imports.len().to_string());
             }
-            let journal =
-                files.journal.iter().filter(|it| it.is_durable).map(|it| Entry::Change(it.change).writes());
+            let journal = files.journals.iter().filter(|it| it.is_durable).filter_map(|it| Some(it.whole?.0));
             if let Some(writes) = journal.reduce(|all, write| all | write) {
                 add(Topic::Condition, "writes in its journal", numbers(writes));
             }

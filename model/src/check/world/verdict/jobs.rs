@@ -5,7 +5,6 @@ use crate::check::environment::methods::*;
 use crate::check::properties::Violation;
 use crate::check::world::World;
 use crate::check::world::state::{Label, Life, Rest};
-use crate::check::world::store::data::Entry;
 use crate::types::slot::Slot;
 
 impl World {
@@ -78,9 +77,7 @@ impl World {
         if !self.shape.streams || !s.nodes[node].life.has_ended() {
             return s.keys[key].memory[node];
         }
-        let data = self.data(s, node);
-        let journal = data.files.iter().flat_map(|files| &files.journal).filter(|_| !data.imports.is_empty());
-        self.shards(s).value(journal.fold(data.keys, |all, it| all | Entry::Change(it.change).writes()), key)
+        self.shards(s).value(self.data(s, node).keys, key)
     }
 
     /// S10 for a step in which a node deletes keys. It may delete the latest value of a key only if a
