@@ -121,11 +121,12 @@ fn agrees(kind: &str, steps: &str) -> io::Result<Cluster> {
     let entry = &cluster.nodes[ENTRY];
     cluster.wait(&format!("both audits agree on {kind} after {steps}"), |_| {
         let live = names(&audit(&entry.address(), &Access::default())?);
-        // This is what `--cluster call` collects.
-        let mut saved = text(entry, "CLUSTER NODES")?;
-        for node in cluster.live() {
-            if saved.contains(&format!(":{}@", node.port)) {
-                saved += &text(node, "CLUSTER NODES")?;
+        // This is what `--cluster call` prints. Without its addresses, the line of a node that only one
+        // of two views has could belong to either.
+        let (known, mut saved) = (text(entry, "CLUSTER NODES")?, String::new());
+        for node in [entry].into_iter().chain(cluster.live().filter(|node| node.port != entry.port)) {
+            if known.contains(&format!(":{}@", node.port)) {
+                saved += &format!("{}: {}\n", node.address(), text(node, "CLUSTER NODES")?);
             }
         }
         let (saved, shown) =
