@@ -214,3 +214,37 @@ fn large_values_move_in_parts_while_clients_change_them() {
     source.succeeds("handover");
     assert_eq!(digests(&target), before);
 }
+
+#[test]
+fn a_large_stream_keeps_its_groups_at_the_target_its_replica_and_in_its_files() {
+    let (source, mut target) = pair(Node::start(""), Node::start("--appendonly yes"));
+    let mut replica = Node::start("");
+    replica.follow(&target, &source);
+    let mut client = source.client();
+    (1..=30).for_each(|n| drop(client.run(&format!("XADD {{a}}x {n} f {}", "v".repeat(50_000)))));
+    for request in [
+        "XGROUP CREATE {a}x g 0",
+        "XGROUP CREATECONSUMER {a}x g idle",
+        "XREADGROUP GROUP g c COUNT 6 STREAMS {a}x >",
+        "XCLAIM {a}x g d 0 2 5 TIME 7 RETRYCOUNT 9 JUSTID",
+        "XTRIM {a}x MAXLEN 28",
+        "XDEL {a}x 5",
+    ] {
+        assert!(!client.run(request).starts_with('-'), "{request}");
+    }
+    let groups = |node: &Node| {
+        let mut client = node.client();
+        client.run("READONLY");
+        client.run("XINFO STREAM {a}x FULL").split_once("groups").expect("a stream").1.to_owned()
+    };
+    let before = groups(&source);
+    assert!(before.contains("[\"2-0\", \"d\", :7, :9]"), "{before}");
+    source.migrate(&target);
+    source.succeeds("handover");
+    replica.has_settled();
+    assert_eq!([groups(&target), groups(&replica)], [&*before; 2]);
+    replica.kill();
+    target.restart();
+    target.has_settled();
+    assert_eq!(groups(&target), before);
+}

@@ -121,6 +121,8 @@ struct Request {
     count: Option<i64>,
     /// Whether entries that are not pending are claimed too.
     force: bool,
+    /// Whether FORCE stands twice in a repeated request, which is then a part of the copy of a stream.
+    is_copy: bool,
     just_id: bool,
     last_id: StreamId,
 }
@@ -132,12 +134,12 @@ impl Request {
         let min_idle = parse_i64(&args[4]).ok_or("Invalid min-idle-time argument for XCLAIM")?;
         let ids: Vec<StreamId> = args.from(5).iter().map_while(|arg| id(arg).ok()).collect();
         let (mut delivered, mut count, mut force, mut just_id) = (None, None, false, false);
-        let (mut last_id, mut i) = (StreamId::MIN, 5 + ids.len());
+        let (mut last_id, mut is_copy, mut i) = (StreamId::MIN, false, 5 + ids.len());
         while i < args.len() {
             let value = args.get(i + 1);
             i += match value {
                 _ if args.is(i, "force") => {
-                    force = true;
+                    (is_copy, force) = (force && repeats, true);
                     1
                 }
                 _ if args.is(i, "justid") => {
@@ -168,7 +170,15 @@ impl Request {
         // Clients can have a wrong clock, so a time that cannot be right is no error.
         let delivered = delivered.filter(|time| repeats || (0..=now).contains(time));
         let (min_idle, delivered_ms) = (min_idle.max(0), delivered.unwrap_or(now));
-        Ok(Self { min_idle, ids, delivered_ms, count, force, just_id, last_id })
+        Ok(Self { min_idle, ids, delivered_ms, count, force, is_copy, just_id, last_id })
+    }
+
+    /// Restores pending entries, even deleted ones. Without an id it restores the time of the consumer.
+    fn restore(&self, group: &mut Group, consumer: &[u8]) {
+        group.see_consumer(consumer, self.delivered_ms);
+        self.ids
+            .iter()
+            .for_each(|id| group.assign(*id, consumer, self.delivered_ms, self.count.unwrap_or(1)));
     }
 }
 
@@ -177,6 +187,12 @@ pub(super) fn xclaim(call: &mut Call<'_>) -> Outcome {
     let found = group_to_change(call.data, &args[1], &args[2])?;
     let (entries, group) = found.ok_or_else(|| no_key_or_group(&args[1], &args[2]))?;
     let request = Request::parse(args, now, repeats)?;
+    if request.is_copy {
+        request.restore(group, &args[3]);
+        call.data.db().count_change();
+        call.reply.array(0);
+        return Ok(());
+    }
     let (mark, reply) = (call.reply.mark(), &mut *call.reply);
     let propagation = (!repeats).then_some(&mut call.control.propagation);
     let mut claims = Claims::new(args, now, (request.min_idle, request.just_id), reply, propagation);

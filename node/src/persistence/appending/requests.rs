@@ -11,6 +11,9 @@ use crate::resp::{Args, score_text, write_request};
 const ELEMENTS: usize = 64;
 /// A request gets no further element when it has this number of bytes.
 const MOST_BYTES: usize = 256 * 1024;
+/// The last options of an XCLAIM that copies a part of a group. By the second FORCE, Slotproof also restores a
+/// pending entry that was deleted, and the time of a consumer. Other servers ignore the repetition.
+const COPY: [&[u8]; 3] = [b"JUSTID", b"FORCE", b"FORCE"];
 
 /// Requests that create the keys of a data set.
 #[derive(Debug, Default)]
@@ -114,14 +117,18 @@ impl Adding {
                 let (id, time, count) = (id.to_text(), delivered_ms.to_string(), count.to_string());
                 let (id, time, count) = (id.as_bytes(), time.as_bytes(), count.as_bytes());
                 let head: [&[u8]; 6] = [b"XCLAIM", key, &self.group, consumer, b"0", id];
-                let options: [&[u8]; 6] = [b"TIME", time, b"RETRYCOUNT", count, b"JUSTID", b"FORCE"];
-                write(&[head, options].concat());
+                write(&[&head[..], &[b"TIME", time, b"RETRYCOUNT", count], &COPY].concat());
             }
             // The XCLAIM of a released entry has created this consumer if it is needed.
             StreamPart::Consumer { name: [], seen_ms: 0, .. } => {}
             // Consumers may have nothing that is pending.
-            StreamPart::Consumer { name, .. } => {
+            StreamPart::Consumer { name, seen_ms, .. } => {
                 write(&[b"XGROUP", b"CREATECONSUMER", key, &self.group, name]);
+                let time = seen_ms.to_string();
+                write(
+                    &[&[b"XCLAIM", key, &self.group, name, b"0", b"TIME", time.as_bytes()][..], &COPY]
+                        .concat(),
+                );
             }
             StreamPart::Consumers(_) | StreamPart::Owned(_) => {}
         }
@@ -361,8 +368,9 @@ mod tests {
             "XADD s 1-2 f 7",
             "XSETID s 1-3 ENTRIESADDED 3 MAXDELETEDID 1-3",
             "XGROUP CREATE s g 1-2 ENTRIESREAD -1",
-            "XCLAIM s g c 0 1-1 TIME 8 RETRYCOUNT 2 JUSTID FORCE",
+            "XCLAIM s g c 0 1-1 TIME 8 RETRYCOUNT 2 JUSTID FORCE FORCE",
             "XGROUP CREATECONSUMER s g c",
+            "XCLAIM s g c 0 TIME 5 JUSTID FORCE FORCE",
             "PEXPIREAT s 9",
             "XADD e MAXLEN 0 0-1 x y",
             "XSETID e 1-2 ENTRIESADDED 4 MAXDELETEDID 1-2",
