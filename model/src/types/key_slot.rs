@@ -6,9 +6,9 @@
 //! terms. So `P^4 = x^64 + x^48 + x^20 + 1`, and a message may be divided by `P^4` first: the
 //! remainder by `P` stays what it is.
 //!
-//! The last word is divided with eight tables, whose lookups do not wait for each other. The words in
-//! which braces are searched are also those that are divided, so most keys are read once. Zeros in front
-//! of a message do not change its CRC. Words are little-endian, except in `append` and `shorten`.
+//! A few bytes are faster with a table for each, because these lookups do not wait for each other. The
+//! words in which braces are searched are also those that are divided, so most keys are read once.
+//! They are little-endian until they are divided. Zeros in front of a message do not change its CRC.
 
 use crate::types::slot::{SLOTS, Slot};
 
@@ -52,7 +52,7 @@ fn crc_of_long_key(key: &[u8], first: u64) -> u16 {
         }
         (message, words) = (append(message, u64::from_be_bytes(*word)), later);
     }
-    crc_of_one(message.swap_bytes())
+    crc_of_word(message)
 }
 
 /// Handles a key with these bytes `after` its first `{`.
@@ -130,8 +130,8 @@ const IN_BLOCKS: usize = 256;
 pub fn crc16(bytes: &[u8]) -> u16 {
     match bytes.len() {
         0..4 => crc_of_bytes(bytes),
-        4..IN_BLOCKS => crc_of_one(shorten(bytes).swap_bytes()),
-        _ => crc_of_one(shorten_blocks(bytes).swap_bytes()),
+        4..IN_BLOCKS => crc_of_word(shorten(bytes)),
+        _ => crc_of_word(shorten_blocks(bytes)),
     }
 }
 
@@ -153,12 +153,12 @@ fn crc_of_bytes(bytes: &[u8]) -> u16 {
 
 #[inline]
 fn crc_of_one(word: u64) -> u16 {
-    crc_of_bytes(&word.to_le_bytes())
+    crc_of_word(word.swap_bytes())
 }
 
 #[inline]
 fn crc_of_two(first: u64, second: u64) -> u16 {
-    crc_of_one(append(first.swap_bytes(), second.swap_bytes()).swap_bytes())
+    crc_of_word(append(first.swap_bytes(), second.swap_bytes()))
 }
 
 /// Returns the remainder of a message by `P^4`.
