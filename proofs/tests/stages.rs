@@ -194,3 +194,12 @@ fn an_import_of_redis_from_a_source_that_is_down_has_an_end() {
         "rules = 'redis_8'\n[faults]\ncrashes = { times = 1, nodes = ['A'] }\n[options]\nschedules = 1";
     assert!(explore(like("handover-replicas-snapshots", lines)).report.complete());
 }
+
+#[test]
+#[ignore = "slow"]
+fn a_manual_failover_times_out_if_a_record_withholds_the_full_copy() {
+    let lines = "[[operator]]\nscript = ['A -> B~: MOVE 1 ATOMIC', 'Q?: FAILOVER']\n[options]\nschedules = 1\n\
+                 [faults]\ncrashes = { times = 1, nodes = ['Q'] }";
+    let explored = explore(like("handover-journal-shard", lines));
+    assert!(explored.report.complete() && explored.violated().is_empty(), "{:?}", explored.violated());
+}

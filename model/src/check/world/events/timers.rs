@@ -127,7 +127,12 @@ impl World {
                     && facts(master).knows >> node & 1 == 1
                     && self.has_news_for(s, master, node, false)
             }
-            ManualFailover::CatchingUp(_) => self.source_of_data(s, node) == Some(master as u8),
+            ManualFailover::CatchingUp(_) => {
+                // A master that has stopped its writes closes no record, and so gives no full copy.
+                let needs_copy = self.shape.streams && self.data(s, node).lineage.history().is_first();
+                self.source_of_data(s, node) == Some(master as u8)
+                    && (!needs_copy || facts(master).state.gives_full_copies())
+            }
             ManualFailover::Ready => self.repeated_request(s, node).is_some(),
             ManualFailover::None | ManualFailover::Stopped(_) => false,
         }
