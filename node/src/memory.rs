@@ -17,11 +17,13 @@
 #![allow(unsafe_code)]
 
 pub(crate) mod cells;
+pub(crate) mod defrag;
+#[cfg_attr(not(all(target_os = "linux", target_env = "gnu")), path = "memory/no_release.rs")]
+pub(crate) mod release;
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 thread_local! {
     static USED: Cell<isize> = const { Cell::new(0) };
@@ -148,34 +150,25 @@ pub(crate) fn prefetch_all<T: ?Sized>(value: &T) {
     (0..lines).for_each(|line| prefetch(start.wrapping_add(line * LINE)));
 }
 
-/// Counts memory that was freed, and that the system's allocator may still keep for the process.
-#[derive(Debug, Default)]
-pub(crate) struct Freed {
-    bytes: usize,
-    not_before: Option<Instant>,
+/// The memory that the system provides for this process, in bytes.
+pub(crate) struct Resident {
+    pub(crate) all: usize,
+    /// The part that belongs to no file, so without the program's code.
+    pub(crate) anonymous: usize,
 }
 
-impl Freed {
-    pub(crate) fn add(&mut self, bytes: usize) {
-        self.bytes = self.bytes.saturating_add(bytes);
-    }
+/// Asks the system for the resident memory. It is 0 without `/proc`.
+pub(crate) fn resident() -> Resident {
+    let statm = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
+    let [all, of_files] = [1, 2].map(|at| {
+        statm.split(' ').nth(at).and_then(|pages| pages.parse::<usize>().ok()).unwrap_or(0) * page_size()
+    });
+    Resident { all, anonymous: all.saturating_sub(of_files) }
+}
 
-    /// Makes the allocator return its free pages. That takes longer in a large heap. So it happens only
-    /// if an eighth of the memory in use was freed, and for at most a hundredth of the time.
-    pub(crate) fn return_to_system(&mut self) {
-        const LEAST_BYTES: usize = 1 << 20;
-        let now = Instant::now();
-        if self.bytes < LEAST_BYTES.max(used() / 8) || self.not_before.is_some_and(|time| now < time) {
-            return;
-        }
-        #[cfg(all(target_os = "linux", target_env = "gnu"))]
-        // SAFETY: any thread may call this function of glibc at any time.
-        unsafe {
-            libc::malloc_trim(0);
-        }
-        let pause = Duration::from_secs(1).max(now.elapsed() * 100);
-        *self = Self { bytes: 0, not_before: Some(now + pause) };
-    }
+fn page_size() -> usize {
+    // SAFETY: the function only reads a value.
+    usize::try_from(unsafe { libc::sysconf(libc::_SC_PAGESIZE) }).unwrap_or(4096)
 }
 
 /// Returns the memory that this thread has in use, in bytes.

@@ -15,7 +15,7 @@ use crate::clients::{attend, listen, listen_unix, start_rounds};
 use crate::cluster::Inquiry;
 use crate::commands;
 use crate::config::{Config, Invocation, StartError, key, parse_invocation};
-use crate::engine::{Commands, Engine, REDIS_VERSION, Shared, finish_shutdown, sweep};
+use crate::engine::{Commands, Engine, REDIS_VERSION, Shared, finish_shutdown, reclaim, sweep};
 use crate::io_threads::IoThreads;
 use crate::net::tls::Tls;
 use crate::observe::{Level, Log};
@@ -180,6 +180,7 @@ async fn run_server(
     shared.borrow_mut().server().follow_configured();
     spawn_local(cron(Rc::clone(&shared)));
     spawn_local(sweep(Rc::clone(&shared)));
+    spawn_local(reclaim(Rc::clone(&shared)));
     spawn_local(write_gathered(Rc::clone(&shared)));
     let loads = async {
         let mut ready = Some(|| {

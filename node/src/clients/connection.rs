@@ -29,8 +29,6 @@ const LOOK_AHEAD: usize = 16 * 1024;
 pub(super) const OUTPUT_LIMIT: usize = 4 * 1024 * 1024;
 /// A request of up to this many bytes is parsed so quickly that this may count as time of its command.
 const SHORT_REQUEST: usize = 1024;
-/// The approximate memory of the task and the socket of a connection.
-const TASK_BYTES: usize = 1024;
 
 /// Serves a client until it or the server ends the connection.
 pub(super) async fn serve(shared: Shared, client: Place) {
@@ -38,8 +36,6 @@ pub(super) async fn serve(shared: Shared, client: Place) {
         serve_requests(&shared, client).await;
     }
     let mut engine = shared.borrow_mut();
-    let memory = engine.control.clients[client].memory();
-    engine.control.freed.add(memory + TASK_BYTES);
     engine.server().forget(client);
     engine.control.clients_memory -= engine.control.clients[client].weight;
     engine.control.clients.remove(client);

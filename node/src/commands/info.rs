@@ -136,7 +136,7 @@ fn clients_section(call: &Call<'_>, out: &mut String) {
 }
 
 fn memory_section(call: &Call<'_>, out: &mut String) {
-    let (resident, now) = (resident_bytes(), call.control.used_memory());
+    let (resident, now) = (crate::memory::resident().all as u64, call.control.used_memory());
     let peak = call.control.stats.peak_memory.max(now);
     let (clients, total) = (super::memory::of_clients(call), total_memory());
     let baseline = call.control.baseline;
@@ -415,13 +415,6 @@ fn keyspace_section(call: &Call<'_>, out: &mut String) {
             hashes => write!(out, ",subexpiry={hashes}\r\n"),
         };
     }
-}
-
-/// Returns the resident memory in bytes (Linux only, 0 elsewhere).
-pub(super) fn resident_bytes() -> u64 {
-    let statm = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
-    let pages: u64 = statm.split(' ').nth(1).and_then(|p| p.parse().ok()).unwrap_or(0);
-    pages * 4096
 }
 
 /// Returns the memory of the machine in bytes (Linux only, 0 elsewhere).

@@ -79,7 +79,7 @@ fn stats(call: &mut Call<'_>) {
         ("keys.count", keys as i64),
         ("keys.bytes-per-key", data.checked_div(keys).unwrap_or(0) as i64),
         ("dataset.bytes", data.saturating_sub(clients) as i64),
-        ("resident", super::info::resident_bytes() as i64),
+        ("resident", crate::memory::resident().all as i64),
     ];
     let reply = &mut *call.reply;
     reply.map(lines.len() + 1);
@@ -95,8 +95,9 @@ fn malloc_stats(call: &mut Call<'_>) {
     call.reply.bulk("Stats not supported for the current allocator");
 }
 
-/// Does nothing: the system's allocator returns free memory by itself.
+/// Starts to return free memory to the system. That goes on in steps after the reply.
 fn purge(call: &mut Call<'_>) {
+    call.control.purge.notify_one();
     call.reply.ok();
 }
 

@@ -16,6 +16,7 @@
 mod awaited;
 mod census;
 pub(crate) mod containers;
+mod defrag;
 mod events;
 mod eviction;
 mod field_expiry;
@@ -37,6 +38,7 @@ use ahash::RandomState;
 use slotproof_model::{SLOTS, Slot, SlotSet, key_slot};
 
 pub use containers::element::Element;
+pub(crate) use defrag::DefragCursor;
 pub use events::{EventKind, Notices};
 pub use eviction::{Candidates, Draw, Pick};
 pub use garbage::{Garbage, Lazy};

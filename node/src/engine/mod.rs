@@ -22,6 +22,7 @@ mod needs;
 mod outbox;
 mod propagate;
 mod pubsub;
+mod reclaim;
 mod repeat;
 mod scripts;
 mod session;
@@ -48,7 +49,6 @@ use tokio::task::AbortHandle;
 use crate::config::{Config, Key, key};
 use crate::data::{Candidates, EncodingLimits, Garbage, Keyspace, Lazy, Notices};
 use crate::io_threads::IoThreads;
-use crate::memory::Freed;
 use crate::net::Listener;
 use crate::net::tls::Tls;
 use crate::observe::{Latency, Level, Log, Rates, SlowLog, Stats, random_hex, unix_micros};
@@ -74,6 +74,7 @@ pub(crate) use needs::Needs;
 pub use outbox::Outbox;
 pub use propagate::{PropagatedWrites, Propagation};
 pub use pubsub::{PubSub, Topic};
+pub(crate) use reclaim::reclaim;
 pub(crate) use repeat::{MAX_REPEATED_STRING, selected_by};
 pub use scripts::{Function, Libraries, Library, RestorePolicy, RunningFunction, Script, Scripts};
 pub(crate) use session::PongNumber;
@@ -211,8 +212,8 @@ pub struct Control {
     pub(crate) limits: CachedLimits,
     /// The memory that all clients take, in bytes.
     pub(crate) clients_memory: usize,
-    /// The memory of clients that have left.
-    pub(crate) freed: Freed,
+    /// Notified by MEMORY PURGE.
+    pub(crate) purge: Rc<Notify>,
     /// A reading of the clock that the next command takes as its start.
     pub(crate) command_start: Option<Instant>,
     /// When the last command ended, unless other work has followed it.
@@ -526,7 +527,7 @@ impl Engine {
             stop: Rc::new(Notify::new()),
             limits: CachedLimits::default(),
             clients_memory: 0,
-            freed: Freed::default(),
+            purge: Rc::default(),
             command_start: None,
             command_end: None,
             turn: None,
@@ -773,7 +774,6 @@ impl Server<'_> {
             }
         }
         self.control.sockets.drop_idle();
-        self.control.freed.return_to_system();
         self.aof_cron();
         crate::disk::report_unsynced(|text| self.control.log.warning(text));
         self.replication_cron();

@@ -125,7 +125,7 @@ pub(crate) fn allocate(size: usize) -> NonNull<u8> {
 /// [`allocate`] must have returned the cell for this size, and nothing may use it any more.
 pub(crate) unsafe fn free(cell: NonNull<u8>, size: usize) {
     count(-(size as isize));
-    let page = cell.as_ptr().map_addr(|address| address & !(PAGE.align() - 1)).cast::<Page>();
+    let page = page_of(cell);
     let mut open = Open::lock(size);
     // SAFETY: the cell has kept its page allocated. A page is in the list unless it is full.
     unsafe {
@@ -141,4 +141,19 @@ pub(crate) unsafe fn free(cell: NonNull<u8>, size: usize) {
             System.dealloc(page.cast(), PAGE);
         }
     }
+}
+
+/// Whether the content of a cell should move to a new one: its page has much room, and new cells come
+/// from another page.
+///
+/// # Safety
+/// [`allocate`] must have returned the cell for this size, and it must not be freed.
+pub(crate) unsafe fn should_move(cell: NonNull<u8>, size: usize) -> bool {
+    let (page, open) = (page_of(cell), Open::lock(size));
+    // SAFETY: the cell keeps its page allocated, and the lock is held.
+    page != open.0 && unsafe { (*page).in_use < (*page).capacity / 8 * 7 }
+}
+
+fn page_of(cell: NonNull<u8>) -> *mut Page {
+    cell.as_ptr().map_addr(|address| address & !(PAGE.align() - 1)).cast()
 }

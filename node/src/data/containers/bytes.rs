@@ -9,6 +9,7 @@ use std::ptr::NonNull;
 
 use super::element::forget_lent;
 use crate::memory;
+use crate::memory::defrag::{self, Defrag};
 
 const INLINE: usize = 13;
 
@@ -78,6 +79,18 @@ impl Bytes {
             // SAFETY: the caller provides the room, which is not a part of the old buffer.
             unsafe { room.copy_from_nonoverlapping(old.start, old.len()) };
             *self = Self::Embedded(ManuallyDrop::new(Buffer { start: room, ..*old }));
+        }
+    }
+
+    /// Lets embedded bytes point into the copy of their record.
+    ///
+    /// # Safety
+    /// `old` must be the start of their record, and `new` that of a whole copy, which replaces it.
+    pub(super) unsafe fn follow_record(&mut self, old: NonNull<u8>, new: NonNull<u8>) {
+        if let Self::Embedded(buffer) = self {
+            forget_lent(buffer);
+            // SAFETY: the bytes have the same offset in both records.
+            buffer.start = unsafe { new.offset({ buffer.start }.offset_from(old)) };
         }
     }
 
@@ -199,5 +212,21 @@ impl DerefMut for Buffer {
 impl Drop for Buffer {
     fn drop(&mut self) {
         self.take();
+    }
+}
+
+impl Defrag for Buffer {
+    fn defrag(&mut self, _: usize) -> bool {
+        defrag::with(self, self.len(), |old| old.clone());
+        false
+    }
+}
+
+impl Defrag for Bytes {
+    fn defrag(&mut self, part: usize) -> bool {
+        match self {
+            Self::Heap(buffer) => buffer.defrag(part),
+            Self::Inline(..) | Self::Embedded(_) => false,
+        }
     }
 }

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use super::bytes::Buffer;
 use super::element::{Element, Stored, number_width};
+use crate::memory::defrag::Defrag;
 use crate::memory::taken;
 
 /// The largest size of a chunk in bytes, unless it holds a single longer element. With the word
@@ -325,5 +326,14 @@ impl Chunk {
         let len = self.room.len();
         assert!(len <= MOST.max(self.used()));
         assert!(len - self.used() <= 2 * spare, "{} of {len} bytes are in use", self.used());
+    }
+}
+
+impl Defrag for Chunk {
+    fn defrag(&mut self, part: usize) -> bool {
+        match &mut self.room {
+            Room::Own(buffer) => buffer.defrag(part),
+            Room::Shared(buffer) => Arc::get_mut(buffer).is_some_and(|buffer| buffer.defrag(part)),
+        }
     }
 }

@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 use super::chunk::{Chunk, SPARE, extent, size};
 use super::element::Stored;
 use crate::data::types::list::End;
+use crate::memory::defrag::{self, Defrag};
 
 #[derive(Clone, Default)]
 pub(crate) struct Chunks {
@@ -205,5 +206,17 @@ impl Chunks {
         if len < capacity / 3 {
             self.chunks.shrink_to(len * 2);
         }
+    }
+}
+
+impl Defrag for Chunks {
+    fn defrag(&mut self, part: usize) -> bool {
+        if part == 0 {
+            defrag::deque(&mut self.chunks);
+        }
+        if let Some(chunk) = self.chunks.get_mut(part) {
+            chunk.defrag(0);
+        }
+        part + 1 < self.chunks.len()
     }
 }

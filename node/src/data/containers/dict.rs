@@ -10,6 +10,7 @@ use std::sync::LazyLock;
 use super::index::Index;
 use super::packed_vec::PackedVec;
 use crate::data::snapshot::rest::Rests;
+use crate::memory::defrag::Defrag;
 use ahash::RandomState;
 
 /// A hash or a set stays in a row up to this size in bytes, even if its members are long.
@@ -192,6 +193,12 @@ impl<E: Encoding> Dict<E> {
     /// equal. Returns the next cursor, or 0 at the end.
     pub(crate) fn scan(&self, cursor: u64, count: usize, mut visit: impl FnMut(Entry<'_>)) -> u64 {
         self.index.scan(cursor as u32, count, |at| visit(self.entry(at as usize))).map_or(0, u64::from)
+    }
+}
+
+impl<E> Defrag for Dict<E> {
+    fn defrag(&mut self, part: usize) -> bool {
+        self.entries.defrag(part) | self.index.defrag(part)
     }
 }
 

@@ -10,6 +10,7 @@
 
 use hashbrown::HashTable;
 
+use crate::memory::defrag::{self, Defrag};
 use crate::memory::taken;
 
 /// The average number of entries of a table above which a table is added.
@@ -192,6 +193,18 @@ fn fit(table: &mut HashTable<Entry>) {
 
 fn insert(table: &mut HashTable<Entry>, entry: Entry) {
     table.insert_unique(spread(entry.hash), entry, |entry| spread(entry.hash));
+}
+
+impl Defrag for Index {
+    fn defrag(&mut self, part: usize) -> bool {
+        if part == 0 {
+            defrag::vec(&mut self.tables);
+        }
+        if let Some(table) = self.tables.get_mut(part) {
+            defrag::with(table, table.allocation_size(), |old| old.clone());
+        }
+        part + 1 < self.tables.len()
+    }
 }
 
 #[cfg(test)]

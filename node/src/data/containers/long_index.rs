@@ -5,6 +5,7 @@
 
 use super::index::{end_of, table_of};
 use super::short_index::ShortIndex;
+use crate::memory::defrag::{self, Defrag};
 
 /// The average number of entries of a table above which a table is added.
 const MEAN: usize = 512;
@@ -81,4 +82,16 @@ impl LongIndex {
 /// Returns the table that another one is split from.
 fn origin(table: usize) -> usize {
     table - (1 << table.ilog2())
+}
+
+impl Defrag for LongIndex {
+    fn defrag(&mut self, part: usize) -> bool {
+        if part == 0 {
+            defrag::vec(&mut self.tables);
+        }
+        if let Some(table) = self.tables.get_mut(part) {
+            table.defrag(0);
+        }
+        part + 1 < self.tables.len()
+    }
 }

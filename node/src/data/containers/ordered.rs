@@ -3,6 +3,7 @@
 
 use std::collections::VecDeque;
 
+use crate::memory::defrag::{self, Defrag};
 use crate::memory::of_array;
 
 /// The most items of a page.
@@ -133,6 +134,29 @@ fn split<T>(page: &mut VecDeque<T>) -> Option<VecDeque<T>> {
     let upper = (page.len() > PAGE).then(|| page.split_off(PAGE / 2))?;
     page.shrink_to_fit();
     Some(upper)
+}
+
+impl<T> Defrag for Ordered<T> {
+    fn defrag(&mut self, part: usize) -> bool {
+        match self {
+            Self::Few(few) if part == 0 => {
+                defrag::deque(few);
+                false
+            }
+            Self::Few(_) => false,
+            Self::Many(pages) => pages.defrag(part),
+        }
+    }
+}
+
+impl<T> Defrag for Pages<T> {
+    fn defrag(&mut self, part: usize) -> bool {
+        if part == 0 {
+            defrag::deque(&mut self.pages);
+        }
+        self.pages.get_mut(part).into_iter().for_each(defrag::deque);
+        part + 1 < self.pages.len()
+    }
 }
 
 #[cfg(test)]

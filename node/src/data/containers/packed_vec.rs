@@ -6,6 +6,7 @@
 
 use std::ops::Range;
 
+use crate::memory::defrag::{self, Defrag};
 use crate::memory::{of_array, prefetch_all, taken};
 
 /// The number of places in a block.
@@ -207,6 +208,21 @@ impl Block {
 
 fn total_len(parts: &[&[u8]]) -> usize {
     parts.iter().map(|part| part.len()).sum()
+}
+
+impl Defrag for PackedVec {
+    fn defrag(&mut self, part: usize) -> bool {
+        if part == 0 {
+            defrag::vec(&mut self.blocks);
+        }
+        let Some(block) = self.blocks.get_mut(part) else { return false };
+        defrag::vec(&mut block.bytes);
+        if let Some(long) = &mut block.long {
+            defrag::boxed(long);
+            long.iter_mut().for_each(defrag::bytes);
+        }
+        part + 1 < self.blocks.len()
+    }
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ use super::index::Index;
 use super::packed_vec::PackedVec;
 use super::rank_tree::{Item, RankTree};
 use crate::data::snapshot::rest::Rests;
+use crate::memory::defrag::{self, Defrag};
 
 const NONE: u32 = u32::MAX;
 
@@ -223,6 +224,15 @@ impl RankList {
             visit(member, score);
         });
         next.map_or(0, u64::from)
+    }
+}
+
+impl Defrag for RankList {
+    fn defrag(&mut self, part: usize) -> bool {
+        if part == 0 {
+            defrag::vec(&mut self.gaps);
+        }
+        self.members.defrag(part) | self.index.defrag(part) | self.tree.defrag(part)
     }
 }
 

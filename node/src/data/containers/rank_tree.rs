@@ -4,6 +4,7 @@
 //! An item holds its score, so a search reads a member only if scores are equal. The caller finds a
 //! rank with [`RankTree::partition_point`], and changes go by rank.
 
+use crate::memory::defrag::{self, Defrag};
 use crate::memory::{of_array, prefetch_all};
 
 /// The most items of a leaf, and the most children of a branch. Unit tests get deep trees from few
@@ -288,5 +289,35 @@ impl RankTree<f64> {
         let depths: Vec<_> = children.iter().map(|child| child.tree.check()).collect();
         assert!(depths.iter().all(|depth| *depth == depths[0]));
         depths[0] + 1
+    }
+}
+
+impl<S: Copy> Defrag for RankTree<S> {
+    fn defrag(&mut self, part: usize) -> bool {
+        // No leaf is shorter than `LEAST`. A node moves with the first part whose rank it contains.
+        let (mut tree, mut rank) = (self, part * LEAST);
+        loop {
+            match tree {
+                Self::Leaf(items) => {
+                    if rank < LEAST {
+                        defrag::vec(items);
+                    }
+                    return rank < items.len();
+                }
+                Self::Branch(children) => {
+                    if rank < LEAST {
+                        defrag::vec(children);
+                    }
+                    let mut children = children.iter_mut();
+                    tree = loop {
+                        let Some(child) = children.next() else { return false };
+                        match rank.checked_sub(child.len as usize) {
+                            Some(rest) => rank = rest,
+                            None => break &mut child.tree,
+                        }
+                    };
+                }
+            }
+        }
     }
 }

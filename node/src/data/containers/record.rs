@@ -20,6 +20,7 @@ use super::bytes::Bytes;
 use super::element::{number_width, signed};
 use crate::data::types::value::{Str, StrRef, Typed, Value, ValueRef};
 use crate::data::{Hash, List, Set, Stream, Zset};
+use crate::memory::defrag::{self, Defrag};
 use crate::memory::{cells, of_array, prefetch, taken};
 
 /// The expiry of a key that never expires.
@@ -80,7 +81,7 @@ impl Form {
 }
 
 /// A value that is not a short string, or whose key is very long.
-trait Wide: Any {
+trait Wide: Any + Defrag {
     /// Returns the number by which [`Record::body`] finds this type.
     fn kind(&self) -> u8;
 
@@ -289,8 +290,8 @@ impl Head {
 /// has the layout of [`Head::wide_layout`], with all that the form announces. Otherwise
 /// it has the layout of [`Head::layout`], and all bytes that the head announces are initialized.
 ///
-/// Embedded bytes point into the allocation. So no `&mut` to their collection leaves this module,
-/// and the allocation does not move, before they are detached.
+/// Embedded bytes point into the allocation. So no `&mut` to their collection leaves this module
+/// before they are detached, and they follow if the allocation moves.
 pub(crate) struct Record(NonNull<Head>);
 
 // SAFETY: a record owns what it points to, as a box does, and there is nothing in it but bytes and
@@ -382,6 +383,30 @@ impl Record {
             // SAFETY: `kind_and_words` has counted room for these bytes behind the key. It stays
             // until `wide_mut` detaches them, or the record is dropped.
             unsafe { bytes.embed(start.add(key_end)) };
+        }
+    }
+
+    /// Moves the record itself, if that can free a page.
+    fn move_allocation(&mut self) {
+        let (old, layout) = (self.0.cast(), self.layout());
+        let is_cell = layout.size() <= cells::LARGEST;
+        // SAFETY: a record of this size is a cell.
+        if layout.size() > defrag::LARGEST || is_cell && !unsafe { cells::should_move(old, layout.size()) } {
+            return;
+        }
+        let new = allocate(layout);
+        if !is_cell {
+            defrag::fill_cache(layout.size());
+        }
+        // SAFETY: both allocations have this layout. Only embedded bytes point into the old one, and
+        // they get the address of their copy before it is freed.
+        unsafe {
+            new.copy_from_nonoverlapping(old, layout.size());
+            self.0 = new.cast();
+            if let Some(bytes) = self.wide_in_place().and_then(Wide::bytes_mut) {
+                bytes.follow_record(old, new);
+            }
+            free(old, layout);
         }
     }
 
@@ -688,6 +713,15 @@ impl fmt::Debug for Record {
             .field("key", &self.key())
             .field("value", &self.value())
             .finish_non_exhaustive()
+    }
+}
+
+impl Defrag for Record {
+    fn defrag(&mut self, part: usize) -> bool {
+        if part == 0 {
+            self.move_allocation();
+        }
+        self.wide_in_place().is_some_and(|value| value.defrag(part))
     }
 }
 

@@ -5,6 +5,7 @@
 //! Each stands at the home of its hash, or after it with no gap in between. So a look-up reads a few
 //! neighbouring words, and a scan reads them in order.
 
+use crate::memory::defrag::{self, Defrag};
 use crate::memory::of_array;
 
 /// The number of bits of a place.
@@ -200,6 +201,15 @@ impl<W: Word> ShortIndex<W> {
             free += 1;
         }
         index
+    }
+}
+
+impl<W> Defrag for ShortIndex<W> {
+    fn defrag(&mut self, part: usize) -> bool {
+        if part == 0 {
+            defrag::vec(&mut self.words);
+        }
+        false
     }
 }
 

@@ -13,6 +13,7 @@ use super::long_index::LongIndex;
 use super::ordered::Ordered;
 use super::record::{Content, NEVER, Record};
 use super::short_index::{PLACE_BITS, PLACES, ShortIndex};
+use crate::memory::defrag::{self, Defrag};
 use crate::memory::{of_array, taken};
 use ahash::RandomState;
 
@@ -417,4 +418,32 @@ fn push<T>(all: &mut Vec<T>, item: T) {
         all.reserve_exact(spare(all.len()) + 3);
     }
     all.push(item);
+}
+
+/// Moves the tables, but not the records.
+impl Defrag for SlotMap {
+    fn defrag(&mut self, part: usize) -> bool {
+        if part == 0 {
+            defrag::vec(&mut self.records);
+        }
+        self.many.defrag(part) | self.expiring.defrag(part)
+    }
+}
+
+impl Defrag for Many {
+    fn defrag(&mut self, part: usize) -> bool {
+        if part == 0 {
+            defrag::vec(&mut self.links);
+        }
+        match &mut self.form {
+            Form::Short(index) => index.defrag(part),
+            Form::Long(index, _) => index.defrag(part),
+        }
+    }
+}
+
+impl Defrag for Expiring {
+    fn defrag(&mut self, part: usize) -> bool {
+        self.next.defrag(part)
+    }
 }

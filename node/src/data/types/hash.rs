@@ -10,6 +10,7 @@ use crate::data::containers::rank_tree::{Item, RankTree};
 use crate::data::containers::row::{self, Pairs, Row, place};
 use crate::data::snapshot::rest::Rests;
 use crate::memory;
+use crate::memory::defrag::Defrag;
 
 /// The most fields of [`Form::Few`].
 const FEW: usize = 32;
@@ -452,6 +453,21 @@ impl PartialEq for Hash {
 }
 
 impl Eq for Hash {}
+
+impl Defrag for Hash {
+    fn defrag(&mut self, part: usize) -> bool {
+        match &mut self.0 {
+            Form::Packed(row) | Form::Few(row) => row.0.defrag(part),
+            Form::Table(table) => table.defrag(part),
+        }
+    }
+}
+
+impl Defrag for Table {
+    fn defrag(&mut self, part: usize) -> bool {
+        self.dict.defrag(part) | self.expiring.defrag(part)
+    }
+}
 
 #[cfg(test)]
 mod tests {

@@ -8,6 +8,7 @@ use crate::data::containers::chunk::{Chunk, offset, size, split_first, split_las
 use crate::data::containers::chunks::Chunks;
 use crate::data::containers::element::{Element, Stored};
 use crate::memory;
+use crate::memory::defrag::Defrag;
 
 /// The largest size of a short list, in bytes.
 const SHORT: usize = 2048;
@@ -302,6 +303,15 @@ impl List {
             let mut bytes = (long.len as u16).to_le_bytes().to_vec();
             long.chunks.iter().for_each(|chunk| bytes.extend_from_slice(chunk.bytes()));
             self.0 = Form::Short(bytes.into());
+        }
+    }
+}
+
+impl Defrag for List {
+    fn defrag(&mut self, part: usize) -> bool {
+        match &mut self.0 {
+            Form::Short(bytes) => bytes.defrag(part),
+            Form::Long(chunks) => chunks.defrag(part),
         }
     }
 }

@@ -10,6 +10,7 @@ use crate::data::containers::element::Stored;
 use crate::data::containers::ints::Ints;
 use crate::data::containers::row::{Row, place};
 use crate::data::snapshot::rest::Rests;
+use crate::memory::defrag::Defrag;
 use crate::resp::parse_i64;
 
 /// A set of members.
@@ -268,6 +269,15 @@ impl PartialEq for Set {
 }
 
 impl Eq for Set {}
+
+impl Defrag for Set {
+    fn defrag(&mut self, part: usize) -> bool {
+        match &mut self.0 {
+            Form::Ints(Ints(bytes)) | Form::Packed(Row(bytes)) => bytes.defrag(part),
+            Form::Table(dict) => dict.defrag(part),
+        }
+    }
+}
 
 #[cfg(test)]
 mod tests {

@@ -10,6 +10,7 @@ use super::set::Set;
 use super::stream::Stream;
 use super::zset::Zset;
 use crate::data::snapshot::rest::Rests;
+use crate::memory::defrag::{self, Defrag};
 use crate::resp::parse_i64;
 
 /// The length in bytes of the longest string that OBJECT ENCODING calls `embstr`.
@@ -347,6 +348,30 @@ impl Str {
                 bytes
             }
             Self::Int(_) | Self::Fixed(_) => unreachable!("made so above"),
+        }
+    }
+}
+
+impl Defrag for Str {
+    fn defrag(&mut self, _: usize) -> bool {
+        match self {
+            Self::Int(_) => {}
+            Self::Fixed(bytes) => defrag::bytes(bytes),
+            Self::Grown(bytes) => defrag::vec(bytes),
+        }
+        false
+    }
+}
+
+impl Defrag for Value {
+    fn defrag(&mut self, part: usize) -> bool {
+        match self {
+            Self::Str(it) => it.defrag(part),
+            Self::Hash(it) => it.defrag(part),
+            Self::List(it) => it.defrag(part),
+            Self::Set(it) => it.defrag(part),
+            Self::Zset(it) => it.defrag(part),
+            Self::Stream(it) => it.defrag(part),
         }
     }
 }

@@ -6,6 +6,7 @@ use crate::data::containers::element::{Element, Stored, number_width, signed};
 use crate::data::containers::rank_list::RankList;
 use crate::data::containers::row::{Item, Pairs, Row, place};
 use crate::data::snapshot::rest::Rests;
+use crate::memory::defrag::Defrag;
 
 /// A sorted set. Its members are ordered by score and then by their bytes.
 #[derive(Clone, Debug, Default)]
@@ -256,3 +257,12 @@ impl PartialEq for Zset {
 
 /// Sorted sets have full equality, because scores are never NaN.
 impl Eq for Zset {}
+
+impl Defrag for Zset {
+    fn defrag(&mut self, part: usize) -> bool {
+        match &mut self.0 {
+            Form::Packed(row) => row.0.defrag(part),
+            Form::Ranked(list) => list.defrag(part),
+        }
+    }
+}

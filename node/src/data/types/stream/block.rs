@@ -13,6 +13,7 @@ use super::StreamId;
 use crate::data::containers::listpack::{self, HEADER, Writer};
 use crate::data::{EncodingLimits, StrRef};
 use crate::memory;
+use crate::memory::defrag::{self, Defrag};
 use crate::resp::{Args, parse_i64};
 
 /// The flag of a deleted entry, which stays where it was.
@@ -302,5 +303,12 @@ impl Block {
         places.iter().for_each(|at| bytes[*at] |= DELETED);
         let next = listpack::set_int(bytes, HEADER, live.saturating_sub(places.len()) as i64);
         listpack::set_int(bytes, next, (deleted + places.len()) as i64);
+    }
+}
+
+impl Defrag for Block {
+    fn defrag(&mut self, _: usize) -> bool {
+        defrag::shared(&mut self.0);
+        false
     }
 }

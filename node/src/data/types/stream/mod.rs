@@ -12,6 +12,7 @@ mod id;
 mod pages;
 mod parts;
 
+use crate::memory::defrag::Defrag;
 use std::collections::VecDeque;
 use std::ops::{Deref, DerefMut};
 
@@ -160,3 +161,9 @@ impl Stream {
 
 #[cfg(test)]
 mod tests;
+
+impl Defrag for Stream {
+    fn defrag(&mut self, part: usize) -> bool {
+        self.entries.blocks.defrag(part)
+    }
+}

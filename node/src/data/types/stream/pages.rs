@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use super::StreamId;
 use crate::memory;
+use crate::memory::defrag::{self, Defrag};
 
 /// The largest number of items on a page.
 const MOST: usize = 128;
@@ -205,6 +206,20 @@ impl<T: Clone> Pages<T> {
                 Arc::make_mut(&mut self.pages[first]).extend(Arc::unwrap_or_clone(behind));
             }
         }
+    }
+}
+
+impl<T: Defrag> Defrag for Pages<T> {
+    fn defrag(&mut self, part: usize) -> bool {
+        if part == 0 {
+            defrag::deque(&mut self.pages);
+        }
+        let Some(page) = self.pages.get_mut(part) else { return false };
+        defrag::shared(page);
+        for (_, item) in Arc::get_mut(page).into_iter().flatten() {
+            item.defrag(0);
+        }
+        part + 1 < self.pages.len()
     }
 }
 

@@ -1,0 +1,156 @@
+//! Returns unused memory to the system, whatever has freed it.
+//!
+//! The *waste* is the resident memory that is not in use. When it has grown, free pages are released.
+//! If much waste is left, the data is defragmented. Clients are served between the steps of both.
+
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use tokio::time::{sleep, timeout};
+
+use super::Shared;
+use crate::data::DefragCursor;
+use crate::memory::{self, release::Release};
+
+/// The time between two measurements.
+const INTERVAL: Duration = Duration::from_secs(1);
+/// How long clients wait for one turn, and the least time for which they are served after it.
+const TURN: Duration = Duration::from_micros(700);
+const PAUSE: Duration = Duration::from_millis(1);
+/// Less waste than this is never worth any work, in bytes.
+const LEAST_WASTE: usize = 1 << 20;
+/// A run is followed by a rest of this many times its work.
+const REST: u32 = 10;
+
+/// Watches the memory for as long as the server runs.
+pub(crate) async fn reclaim(shared: Shared) {
+    let purge = Rc::clone(&shared.borrow().control.purge);
+    let (mut trigger, mut wait) = (Trigger::default(), INTERVAL);
+    loop {
+        let is_asked = timeout(std::mem::replace(&mut wait, INTERVAL), purge.notified()).await.is_ok();
+        let Some(before) = Sizes::measure(&shared) else { continue };
+        if trigger.is_due(before) || is_asked {
+            let mut run = Run { shared: &shared, work: Duration::ZERO };
+            if let Some(after) = run.complete().await {
+                trigger = Trigger::after_run(before, after);
+            }
+            wait = INTERVAL.max(run.work * REST);
+        }
+    }
+}
+
+/// The memory of the process, in bytes.
+#[derive(Clone, Copy)]
+struct Sizes {
+    used: usize,
+    waste: usize,
+}
+
+impl Sizes {
+    /// Returns `None` if the program does not count its memory, or the system does not report it.
+    fn measure(shared: &Shared) -> Option<Self> {
+        let (used, resident) = (shared.borrow().control.used_memory(), memory::resident().anonymous);
+        (used > 0 && resident > 0).then(|| Self { used, waste: resident.saturating_sub(used) })
+    }
+
+    /// Returns the waste that is not worth a run.
+    fn tolerance(self) -> usize {
+        LEAST_WASTE.max(self.used / 8)
+    }
+}
+
+/// Decides when a run begins.
+#[derive(Default)]
+struct Trigger {
+    /// The waste that the last run could not remove.
+    floor: usize,
+    /// Whether the last measurement had too much waste. A single one may lie between two long requests.
+    was_high: bool,
+}
+
+impl Trigger {
+    fn after_run(before: Sizes, after: Sizes) -> Self {
+        // The run may have missed what was freed meanwhile.
+        Self { floor: after.waste.saturating_sub(before.used.saturating_sub(after.used)), was_high: false }
+    }
+
+    fn is_due(&mut self, now: Sizes) -> bool {
+        self.floor = self.floor.min(now.waste);
+        let is_high = now.waste - self.floor > now.tolerance();
+        std::mem::replace(&mut self.was_high, is_high) && is_high
+    }
+}
+
+struct Run<'a> {
+    shared: &'a Shared,
+    /// The time of all its turns.
+    work: Duration,
+}
+
+impl Run<'_> {
+    /// Works until little waste is left, or until it hardly shrinks. Returns the sizes then.
+    async fn complete(&mut self) -> Option<Sizes> {
+        let mut sizes = self.release().await?;
+        let mut pays = sizes.waste > (2 * LEAST_WASTE).max(sizes.used / 2);
+        while pays {
+            // After one pass over small values, most gaps are still smaller than a page.
+            for _ in 0..3 {
+                self.defragment().await;
+            }
+            let before = std::mem::replace(&mut sizes, self.release().await?);
+            pays = sizes.waste > 2 * sizes.tolerance() && sizes.waste < before.waste / 8 * 7;
+        }
+        Some(sizes)
+    }
+
+    async fn release(&mut self) -> Option<Sizes> {
+        let mut release = Release::begin();
+        self.in_turns(|| release.step()).await;
+        Sizes::measure(self.shared)
+    }
+
+    async fn defragment(&mut self) {
+        let (shared, mut db, mut cursor) = (self.shared, 0, DefragCursor::default());
+        self.in_turns(|| {
+            let dbs = &mut shared.borrow_mut().data.dbs;
+            if !dbs[db].defrag_step(&mut cursor) {
+                (db, cursor) = (db + 1, DefragCursor::default());
+            }
+            db < dbs.len()
+        })
+        .await;
+    }
+
+    /// Calls `step` until it returns false.
+    async fn in_turns(&mut self, mut step: impl FnMut() -> bool) {
+        let mut has_more = true;
+        while has_more {
+            let begun = Instant::now();
+            while has_more && begun.elapsed() < TURN {
+                has_more = step();
+            }
+            // A turn in which the process stood still must not prolong the rest.
+            self.work += begun.elapsed().min(2 * TURN);
+            self.shared.borrow_mut().server().spike("active-defrag-cycle", begun);
+            sleep(PAUSE).await;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_new_and_lasting_waste_starts_a_run() {
+        let sizes = |used: usize, waste: usize| Sizes { used: used << 20, waste: waste << 20 };
+        let starts = |mut trigger: Trigger, wastes: &[usize]| {
+            wastes.iter().position(|waste| trigger.is_due(sizes(80, *waste)))
+        };
+        assert_eq!(starts(Trigger::default(), &[10, 10, 50, 0, 11, 11]), Some(5));
+        let futile = Trigger::after_run(sizes(80, 50), sizes(80, 50));
+        assert_eq!(starts(futile, &[60, 60, 20, 40, 40]), Some(4));
+        let overtaken = Trigger::after_run(sizes(130, 50), sizes(80, 50));
+        assert_eq!(starts(overtaken, &[50, 50]), Some(1));
+    }
+}
