@@ -173,6 +173,7 @@ impl Connection {
         let session = &mut server.control.clients[client];
         (session.active_ms, session.last_write) = (now, Some(offset));
         self.input.release_spare();
+        self.parser.release_spare();
         self.input.update_sizes(session);
         let input = session.queued_input;
         server.control.stats.waiting.input(input, now / 1000);

@@ -767,6 +767,7 @@ impl Server<'_> {
                 self.control.log.line(Level::Verbose, "Closing idle client");
                 session.kill();
             }
+            session.outbox.release_spare();
             self.weigh(client);
             let session = &self.control.clients[client];
             if session.outbox.unsent() > 0 || session.replica.is_some() {

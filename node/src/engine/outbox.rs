@@ -14,6 +14,9 @@ use tokio::sync::Notify;
 use super::{Place, Server};
 use crate::resp::{Protocol, Reply};
 
+/// While all clients together take at most this many bytes, an empty buffer stays until the next cron.
+const SPARE_LIMIT: usize = 4 << 20;
+
 /// The output of one client.
 #[derive(Debug, Default)]
 pub struct Outbox {
@@ -212,6 +215,11 @@ impl Outbox {
         self.left += bytes as u64;
     }
 
+    /// Frees the buffer if all output is sent.
+    pub(super) fn release_spare(&mut self) {
+        self.stream.release_spare();
+    }
+
     /// Whether output was lost because of the limit of the stream.
     pub fn is_cut(&self) -> bool {
         self.stream.is_cut()
@@ -277,6 +285,9 @@ impl Server<'_> {
             session.active_ms = now;
             control.stats.output_bytes += sent as u64;
             control.stats.writes += 1;
+            if control.clients_memory > SPARE_LIMIT {
+                session.outbox.release_spare();
+            }
             self.weigh(client);
         }
     }

@@ -131,6 +131,7 @@ impl Finder {
         };
         self.is_within |= !input.is_empty();
         let rest = &input[self.parser.forget(input)..];
+        self.parser.release_spare();
         self.has_given_up = is_malformed || rest.len() > LONGEST_REST;
         self.rest = if self.has_given_up { Vec::new() } else { rest.to_vec() };
     }

@@ -96,6 +96,14 @@ impl Reply {
         }
     }
 
+    /// Frees the buffer if it is empty, unless it is small.
+    pub(crate) fn release_spare(&mut self) {
+        const SMALL: usize = 1024;
+        if self.buf.is_empty() && self.buf.capacity() > SMALL {
+            self.buf = Vec::new();
+        }
+    }
+
     /// Returns the bytes that wait to be sent, and drops the buffer.
     pub fn into_bytes(mut self) -> Vec<u8> {
         self.buf.drain(..self.sent);

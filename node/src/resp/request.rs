@@ -292,6 +292,14 @@ impl Parser {
         self.inline = None;
     }
 
+    /// Frees the room for many arguments, if no request has begun.
+    #[inline]
+    pub(crate) fn release_spare(&mut self) {
+        if self.ranges.capacity() > 64 && self.ranges.is_empty() {
+            self.ranges = Vec::new();
+        }
+    }
+
     /// Returns the smallest length in bytes that the current request can have.
     pub fn wanted(&self) -> usize {
         self.pos + self.bulk.map_or(0, |len| len + 2)

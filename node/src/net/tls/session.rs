@@ -178,6 +178,8 @@ impl Session {
                 self.has_ended = state.peer_has_closed();
                 filled += self.take(state.plaintext_bytes_to_read(), &mut buf[filled..])?;
             }
+            // rustls shrinks its buffer after a long record only when it reads again.
+            let _ = self.tls.read_tls(&mut NothingYet);
             Ok(filled)
         })
     }
@@ -199,5 +201,14 @@ impl Session {
             self.unread.extend(&rest);
         }
         Ok(fits)
+    }
+}
+
+/// A socket at which nothing has arrived.
+struct NothingYet;
+
+impl Read for NothingYet {
+    fn read(&mut self, _: &mut [u8]) -> io::Result<usize> {
+        Err(ErrorKind::WouldBlock.into())
     }
 }
