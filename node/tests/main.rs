@@ -31,6 +31,7 @@ mod io_threads;
 mod kept_files;
 mod long_scripts;
 mod long_values;
+mod memory;
 mod migrate;
 mod model_against_redis;
 mod notifications;

@@ -381,3 +381,18 @@ fn a_new_client_with_tls_ends_a_busy_script() {
         assert_eq!(killer.run("PING"), "+PONG");
     }
 }
+
+#[test]
+fn an_idle_connection_keeps_no_buffer_for_a_long_record() {
+    const CLIENTS: usize = 20;
+    let certificates = Certificates::new();
+    let (server, port) = start(&certificates, "");
+    let mut pool = [(); CLIENTS].map(|()| TlsClient::of(&certificates, port));
+    let mut echo =
+        |text: &str| pool.iter_mut().for_each(|client| assert!(client.run(&format!("ECHO {text}")) == text));
+    echo("short");
+    let mut observer = server.client();
+    let before = info(&mut observer, "used_memory");
+    echo(&"v".repeat(16_000));
+    wait_for("the buffers are freed", || info(&mut observer, "used_memory") < before + CLIENTS * 6000);
+}

@@ -468,3 +468,36 @@ fn an_expired_key_is_deleted_hidden_or_kept() {
     assert_eq!(keyspace.set_overdue(Overdue::Dropped), Overdue::Kept);
     assert_eq!(expire(&mut keyspace), (false, false, 0, 0));
 }
+
+#[test]
+fn defragmenting_changes_no_value_and_no_size() {
+    let (mut keyspace, limits, mut written) = (Keyspace::new(), EncodingLimits::default(), Vec::new());
+    for (count, width) in [(1, 1), (3, 8), (10, 8), (30, 20), (20, 300), (600, 12)] {
+        let (mut hash, mut list, mut set, mut zset, mut stream) =
+            <(Hash, List, Set, Zset, Stream)>::default();
+        for n in 1..=count {
+            let member = format!("{n:0width$}").into_bytes();
+            hash.set(&member, b"v", &limits);
+            list.push(End::Right, &member);
+            set.add(&member, &limits);
+            zset.insert(&member, n as f64, &limits);
+            stream.entries.append(StreamId { ms: n, seq: 0 }, OwnedArgs::new([&member; 2]).args(), &limits);
+        }
+        written.extend([hash.into_value(), list.into_value(), set.into_value(), zset.into_value()]);
+        written.extend([stream.into_value(), Value::string(&vec![b'v'; width * count as usize])]);
+    }
+    written.extend((0..4200).map(number));
+    let key = |n: usize| format!("{{a}}{n}").into_bytes();
+    for (n, value) in written.iter().enumerate() {
+        keyspace.set(&key(n), value.clone(), Expiry::At(5), 0);
+        keyspace.set(format!("{{b}}{n}").as_bytes(), value.clone(), Expiry::Never, 0);
+    }
+    keyspace.drop_slot(key_slot(b"b"));
+    let (before, mut cursor) = (memory::balance(), DefragCursor::default());
+    while keyspace.defrag_step(&mut cursor) {}
+    assert_eq!(memory::balance(), before);
+    for (n, value) in written.iter().enumerate() {
+        assert_eq!(keyspace.get_even_expired(&key(n)), Some((value.into(), Some(5))));
+    }
+    assert_eq!(keyspace.expire_cycle(6, usize::MAX), written.len());
+}

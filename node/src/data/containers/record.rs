@@ -767,6 +767,7 @@ mod tests {
                     }
                     2 => record = record.clone(),
                     3 => record.compact(),
+                    4 => assert!(!record.defrag(0)),
                     _ => {
                         expiry = when.unwrap_or(NEVER);
                         value = content(what / 8, len, &bytes).into_value();

@@ -1,0 +1,44 @@
+//! Tests that a server gives back the memory that it no longer needs.
+
+use crate::support::{TestServer, info, wait_for};
+
+#[test]
+#[ignore = "slow"]
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+fn memory_returns_to_the_system_after_scattered_deletions_and_a_flush() {
+    let server = TestServer::start(&[]);
+    let mut client = server.client();
+    let fill = b"for n = 1, 40000 do local v = string.rep('v', n % 600) \
+        redis.call('SET', 's' .. n, v) redis.call('HSET', 'h' .. n, 'f', v) redis.call('HSET', 'large', n, v) end return 1";
+    let thin = b"for n = 1, 40000 do if n % 7 > 0 then \
+        redis.call('DEL', 's' .. n, 'h' .. n) redis.call('HDEL', 'large', n) end end return 1";
+    for deletion in [&[&b"EVAL"[..], thin, b"0"][..], &[b"FLUSHALL", b"ASYNC"]] {
+        assert_eq!(client.run_args(&[b"EVAL", fill, b"0"]), ":1");
+        let (used, resident) = (info(&mut client, "used_memory"), info(&mut client, "used_memory_rss"));
+        assert!(!client.run_args(deletion).starts_with('-'));
+        wait_for("the system has the memory", || {
+            info(&mut client, "used_memory_rss") < resident - used * 3 / 5
+        });
+    }
+}
+
+#[test]
+fn idle_connections_keep_no_large_buffers() {
+    const CLIENTS: usize = 40;
+    for options in [["--io-threads", "1"], ["--io-threads", "2"], ["--io-uring", "no"]] {
+        let server = TestServer::start(&options);
+        let mut observer = server.client();
+        assert_eq!(observer.run("SETRANGE k 49999 v"), ":50000");
+        let used_client = || {
+            let mut client = server.client();
+            assert_eq!(client.run(&format!("EXISTS{}", " k".repeat(900))), ":900");
+            client.send(&[b"GET", b"k"]);
+            assert_eq!(client.bulk().map(|value| value.len()), Some(50_000));
+            client
+        };
+        let _first = [used_client(), used_client()];
+        let before = info(&mut observer, "used_memory");
+        let _pool = [(); CLIENTS].map(|()| used_client());
+        wait_for("the buffers are freed", || info(&mut observer, "used_memory") < before + CLIENTS * 8000);
+    }
+}
