@@ -23,7 +23,7 @@ pub(crate) mod release;
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 
 thread_local! {
     static USED: Cell<isize> = const { Cell::new(0) };
@@ -122,6 +122,17 @@ pub fn join_at_once() {
         // SAFETY: this is the function of glibc, and any thread may call it at any time.
         unsafe { mallopt(M_MXFAST, 0) };
     }
+}
+
+/// Lets the allocator keep up to 32 MiB at the end of its heap. Otherwise it returns long buffers to the
+/// system, and the next ones take a fault for each page. glibc keeps twice the largest mapping that was freed.
+pub(crate) fn expect_long_buffers() {
+    static DONE: Once = Once::new();
+    DONE.call_once(|| {
+        let mut untouched = Vec::<u8>::new();
+        let _ = untouched.try_reserve_exact(16 << 20);
+        std::hint::black_box(untouched);
+    });
 }
 
 /// Asks the processor to load the byte at an address into its cache, and does not wait for it. Any

@@ -17,7 +17,7 @@ fn long_values_come_back_as_they_were_sent() {
         let mut client = server.client();
         assert_eq!(client.run("SELECT 3"), "+OK");
         // No socket takes the last one at once.
-        for value in [65_536, 131_071, 131_072, 1_000_000, 9_000_000].map(value) {
+        for value in [49_151, 49_152, 65_536, 131_071, 131_072, 1_000_000, 9_000_000].map(value) {
             client.send(&[b"SET", b"a", &value, b"EX", b"1000"]);
             client.send(&[b"SET", b"a", &value[1..], b"NX"]);
             client.send(&[b"SETEX", b"b", b"1000", &value]);
@@ -83,4 +83,29 @@ fn the_limits_of_buffers_hold_for_long_values() {
     );
     reader.send_raw(b"GET k\r\n");
     assert!(reader.is_closed());
+}
+
+#[test]
+fn long_and_short_writes_pass_through_a_chain_of_replicas() {
+    let servers = [(); 3].map(|()| TestServer::start(&["--repl-diskless-sync-delay", "0"]));
+    let mut clients = servers.each_ref().map(TestServer::client);
+    for (replica, master) in clients[1..].iter_mut().zip(&servers) {
+        assert_eq!(replica.run(&format!("REPLICAOF 127.0.0.1 {}", master.port)), "+OK");
+        wait_for("the link is up", || replica.run("INFO replication").contains("master_link_status:up"));
+    }
+    let [master, _, last] = &mut clients;
+    let values = [10, 32_767, 32_768, 70_000, 3, 16_000, 300_000, 50_000].map(value);
+    for (n, value) in (0..).zip(&values) {
+        master.send(&[b"SET", &[0, n], value]);
+        master.send(&[b"SET", &[1, n], value, b"EX", b"9999"]);
+        master.send(&[b"MSET", &[2, n], value, &[3, n], value]);
+    }
+    wait_for("all keys have arrived", || last.run("DBSIZE") == ":32");
+    for (n, value) in (0..).zip(&values) {
+        for way in 0..4 {
+            last.send(&[b"GET", &[way, n]]);
+            assert!(last.bulk().as_ref() == Some(value));
+        }
+    }
+    assert_eq!(servers.each_ref().map(|server| info(&mut server.client(), "sync_full")), [1, 1, 0]);
 }

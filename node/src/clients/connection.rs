@@ -291,7 +291,7 @@ impl Connection {
             return Event::Ended;
         }
         let mut stream = self.stream.borrow_mut();
-        match engine.server().send_output(self.client, |bytes| stream.poll_write(cx, bytes)) {
+        match engine.server().send_pieces(self.client, |pieces| stream.poll_write(cx, pieces)) {
             Ok(()) => Event::Progress,
             Err(_) => Event::Ended,
         }

@@ -86,7 +86,14 @@ impl Input {
         if let Some(long) = self.long.as_mut().filter(|long| long.missing() > 0)
             && let Some(socket) = stream.plain_socket()
         {
-            return pin!(socket.take(long.missing() as u64).read_buf(long.room(1))).poll(cx);
+            // The last read also gets the end of the request, which saves a system call.
+            let len = ready!(pin!(socket.read_buf(long.room(1))).poll(cx))?;
+            let surplus = long.take_surplus();
+            if !surplus.is_empty() {
+                self.give_back();
+                self.add(surplus);
+            }
+            return Poll::Ready(Ok(len));
         }
         self.make_room();
         let mut buf = ReadBuf::new(&mut self.data[self.end..]);

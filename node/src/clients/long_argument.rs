@@ -9,9 +9,9 @@ use std::ops::Range;
 use crate::resp::{Args, Parser};
 
 /// An argument of this length is long, in bytes.
-const LONG: usize = 128 * 1024;
+const LONG: usize = 48 * 1024;
 /// It gets its allocation when this much of it has arrived, in bytes.
-const LEAST_ARRIVED: usize = 32 * 1024;
+const LEAST_ARRIVED: usize = 24 * 1024;
 /// The room for the rest of the request, in bytes. The part before the argument may take half of it.
 /// A stored string keeps this room.
 const REST: usize = 896;
@@ -58,6 +58,11 @@ impl LongArgument {
         let bytes = &bytes[..bytes.len().min(self.missing())];
         self.room(bytes.len()).extend_from_slice(bytes);
         bytes.len()
+    }
+
+    /// Removes the bytes that were read beyond the argument, and returns them.
+    pub(super) fn take_surplus(&mut self) -> Vec<u8> {
+        self.bytes.drain(self.len.min(self.bytes.len())..).collect()
     }
 
     /// Returns the buffer, with room for `more` bytes. It grows with the bytes that have arrived, to 8 times

@@ -618,6 +618,12 @@ impl Keyspace {
         self.dropped.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
+    /// Whether deleted keys or fields wait to be taken.
+    #[inline]
+    pub(crate) fn has_dropped(&self) -> bool {
+        !self.dropped_fields.is_empty() || self.dropped.as_ref().is_some_and(|keys| !keys.is_empty())
+    }
+
     /// Deletes all keys of a slot and returns their number.
     pub fn drop_slot(&mut self, slot: Slot) -> usize {
         let dropped = self.take_slot(slot);

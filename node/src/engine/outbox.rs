@@ -4,7 +4,7 @@
 //! from elsewhere are gathered here meanwhile, and follow the reply.
 
 use std::collections::VecDeque;
-use std::io;
+use std::io::{self, IoSlice};
 use std::ops::Range;
 use std::sync::Arc;
 use std::task::Poll;
@@ -244,20 +244,37 @@ impl Server<'_> {
         client: Place,
         mut write: impl FnMut(&[u8]) -> Poll<io::Result<usize>>,
     ) -> io::Result<()> {
+        self.send_pieces(client, |pieces| write(&pieces[0]))
+    }
+
+    /// Like [`Self::send_output`]. `write` gets one piece or several, and none is empty.
+    pub(crate) fn send_pieces(
+        &mut self,
+        client: Place,
+        mut write: impl FnMut(&[IoSlice<'_>]) -> Poll<io::Result<usize>>,
+    ) -> io::Result<()> {
+        const MOST_PIECES: usize = 32;
         let (now, control) = (self.data.now_ms, &mut *self.control);
         let (kept, session, mut sent) = (control.aof.kept(), &mut control.clients[client], 0);
         loop {
             // A replica reads the common stream directly from its buffer, after all replies.
             let has_replies = session.outbox.unsent() > 0;
             let shared = session.replica.as_deref_mut().filter(|_| !has_replies);
-            let ready = match &shared {
-                Some(replica) => control.replication.next_for(replica),
-                None => session.outbox.ready(kept),
+            let written = match &shared {
+                Some(replica) => {
+                    let (mut pieces, mut count) = ([IoSlice::new(&[]); MOST_PIECES], 0);
+                    for piece in control.replication.next_for(replica).take(MOST_PIECES) {
+                        pieces[count] = IoSlice::new(piece);
+                        count += 1;
+                    }
+                    if count == 0 { break } else { write(&pieces[..count]) }
+                }
+                None => match session.outbox.ready(kept) {
+                    [] => break,
+                    ready => write(&[IoSlice::new(ready)]),
+                },
             };
-            if ready.is_empty() {
-                break;
-            }
-            match write(ready) {
+            match written {
                 Poll::Ready(Ok(n)) if n > 0 => {
                     match shared {
                         Some(replica) => control.replication.taken(replica, n, now),

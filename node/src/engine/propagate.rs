@@ -18,7 +18,11 @@ use std::ops::Range;
 
 use super::{Command, Flag, Server};
 use crate::config::key;
-use crate::resp::{Args, OwnedArgs, write_request};
+use crate::data::Keyspace;
+use crate::resp::{Args, EncodedRequest, OwnedArgs, request_len, write_request};
+
+/// A buffer with a request of this length is given to the backlog, and not copied. In bytes.
+const LONG: usize = 32 * 1024;
 
 /// Requests that repeat writes. A SELECT stands where the database changes.
 #[derive(Debug, Default)]
@@ -29,6 +33,8 @@ pub struct PropagatedWrites {
     parts: Vec<(Range<usize>, Reader)>,
     /// Whether a request changes data. Messages and PINGs do not.
     has_change: bool,
+    /// Whether a request is [`LONG`].
+    has_long: bool,
 }
 
 /// A reader of writes.
@@ -65,6 +71,24 @@ impl PropagatedWrites {
         self.without(Reader::Replicas)
     }
 
+    fn push(&mut self, request: Args<'_>) {
+        if request.iter().any(|arg| arg.len() >= LONG) {
+            self.has_long = true;
+            self.bytes.reserve(request_len(request.iter()));
+        }
+        write_request(&mut self.bytes, request.iter());
+    }
+
+    fn push_encoded(&mut self, request: EncodedRequest) {
+        let bytes = request.into_bytes();
+        self.has_long |= bytes.len() >= LONG;
+        if self.has_long && self.bytes.is_empty() {
+            self.bytes = bytes;
+        } else {
+            self.bytes.extend_from_slice(&bytes);
+        }
+    }
+
     /// Returns everything except for the parts of a reader.
     fn without(&self, reader: Reader) -> impl Iterator<Item = &[u8]> {
         let left_out = self.parts.iter().filter(move |part| part.1 == reader).map(|part| &part.0);
@@ -91,7 +115,7 @@ pub struct Propagation {
     /// How many requests have been recorded.
     requests: u64,
     /// What the running command propagates instead of its own request.
-    instead: Vec<OwnedArgs>,
+    instead: Vec<EncodedRequest>,
     /// Who gets the writes of the running script.
     audience: Audience,
 }
@@ -138,7 +162,7 @@ impl Propagation {
         if self.writes.is_empty() && writes.bytes.capacity() <= KEPT {
             writes.bytes.clear();
             writes.parts.clear();
-            writes.has_change = false;
+            (writes.has_change, writes.has_long) = (false, false);
             self.writes = writes;
         }
     }
@@ -167,7 +191,7 @@ impl Propagation {
     /// See [`Call::propagate_instead`](super::Call::propagate_instead).
     pub fn instead<A: AsRef<[u8]>>(&mut self, request: impl IntoIterator<Item = A>) {
         if self.is_read() {
-            self.instead.push(OwnedArgs::new(request));
+            self.instead.push(EncodedRequest::new(&Vec::from_iter(request)));
         }
     }
 
@@ -191,27 +215,28 @@ impl Propagation {
         }
     }
 
-    /// Records a write of a command, for the readers that its script has chosen.
-    fn add_chosen(&mut self, db: usize, request: Args<'_>) {
-        match self.audience {
-            Audience::All => self.add(db, request),
-            Audience::Only(reader) if self.is_recorded() => {
-                self.select(db);
-                let start = self.writes.bytes.len();
-                self.add(db, request);
-                self.writes.parts.push((start..self.writes.bytes.len(), reader));
-            }
-            _ => {}
+    pub(super) fn add(&mut self, db: usize, request: Args<'_>) {
+        self.record(Audience::All, db, |writes| writes.push(request));
+    }
+
+    /// Records the write that `push` adds, for these readers.
+    fn record(&mut self, audience: Audience, db: usize, push: impl FnOnce(&mut PropagatedWrites)) {
+        if !self.is_recorded() || matches!(audience, Audience::Nobody) {
+            return;
+        }
+        self.select(db);
+        let start = self.writes.bytes.len();
+        push(&mut self.writes);
+        self.requests += 1;
+        self.writes.has_change = true;
+        if let Audience::Only(reader) = audience {
+            self.writes.parts.push((start..self.writes.bytes.len(), reader));
         }
     }
 
-    pub(super) fn add(&mut self, db: usize, request: Args<'_>) {
-        if self.is_recorded() {
-            self.select(db);
-            write_request(&mut self.writes.bytes, request.iter());
-            self.requests += 1;
-            self.writes.has_change = true;
-        }
+    /// Records a write of a command, for the readers that its script has chosen.
+    fn add_chosen(&mut self, db: usize, request: Args<'_>) {
+        self.record(self.audience, db, |writes| writes.push(request));
     }
 
     fn select(&mut self, db: usize) {
@@ -312,14 +337,18 @@ impl Server<'_> {
             self.control.moves.end_groups();
         }
         if !self.control.propagation.writes.is_empty() {
-            let writes = self.control.propagation.take();
+            let mut writes = self.control.propagation.take();
             if writes.has_change {
                 self.note_write();
             }
-            writes.for_replicas().for_each(|piece| self.feed_replicas(piece));
             let control = &mut *self.control;
             let stamps = control.config.yes(key::AOF_TIMESTAMP_ENABLED);
             control.aof.gather(&writes, stamps.then_some(self.data.now_ms / 1000));
+            if writes.has_long && writes.parts.is_empty() && control.propagation.for_replicas {
+                self.feed_replicas(std::mem::take(&mut writes.bytes).into());
+            } else {
+                writes.for_replicas().for_each(|piece| self.feed_replicas(piece.into()));
+            }
             self.control.propagation.give_back(writes);
         }
     }
@@ -334,7 +363,7 @@ impl Server<'_> {
 
     /// Propagates a DEL for each key that was deleted without a command that names it.
     pub(crate) fn propagate_dropped(&mut self) {
-        if !self.control.propagation.is_read() {
+        if !self.control.propagation.is_read() || !self.data.dbs.iter().any(Keyspace::has_dropped) {
             return;
         }
         for number in 0..self.data.dbs.len() {
@@ -373,15 +402,17 @@ impl Server<'_> {
         let instead = std::mem::take(&mut propagation.instead);
         // A target needs each write, whatever readers a script has chosen.
         let key = if propagation.for_exports { command.keys(args).next() } else { None };
-        let mut add = |request: Args<'_>| {
-            propagation.add_chosen(self.data.selected, request);
-            key.inspect(|key| moves.forward(key, request, is_part));
-        };
+        let mut forward = |request: Args<'_>| key.inspect(|key| moves.forward(key, request, is_part));
         if !instead.is_empty() {
-            instead.iter().for_each(|request| add(request.args()));
+            for request in instead {
+                forward(request.args());
+                propagation
+                    .record(propagation.audience, self.data.selected, |writes| writes.push_encoded(request));
+            }
         } else if command.has(Flag::Write) && !command.has(Flag::IsScript) && self.data.changes() != before {
             // The commands of a script have recorded their own writes.
-            add(args);
+            forward(args);
+            propagation.add_chosen(self.data.selected, args);
         }
     }
 }

@@ -1,9 +1,10 @@
 //! A client's connection with or without TLS, as the thread that runs commands sees it.
 
-use std::io;
+use std::io::{self, IoSlice};
+use std::pin::Pin;
 use std::task::{Context, Poll};
 
-use tokio::io::ReadBuf;
+use tokio::io::{AsyncWrite, ReadBuf};
 
 use super::Stream;
 use super::parsed::ParsedRequests;
@@ -65,11 +66,19 @@ impl ClientStream {
         }
     }
 
+    /// Writes from the first piece, which must exist. Only a plain socket also takes the others.
     #[inline]
-    pub(crate) fn poll_write(&mut self, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+    pub(crate) fn poll_write(
+        &mut self,
+        cx: &mut Context<'_>,
+        pieces: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
         match self {
-            Self::Clear(stream) => stream.poll_write(cx, bytes),
-            Self::Tls(connection) => connection.poll_write(cx, bytes),
+            Self::Clear(Stream::Socket(socket)) if pieces.len() > 1 => {
+                Pin::new(socket).poll_write_vectored(cx, pieces)
+            }
+            Self::Clear(stream) => stream.poll_write(cx, &pieces[0]),
+            Self::Tls(connection) => connection.poll_write(cx, &pieces[0]),
         }
     }
 

@@ -3,6 +3,7 @@
 //! A reader such as [`line`] is a function of the bytes that have arrived. So a task and a blocked
 //! thread use the same readers, and differ only in how they wait for more bytes.
 
+use std::borrow::Cow;
 use std::future::poll_fn;
 use std::io::{self, ErrorKind};
 use std::time::{Duration, Instant};
@@ -86,6 +87,16 @@ impl<C> Client<C> {
     /// Marks the next `len` bytes as used.
     pub(crate) fn consume(&mut self, len: usize) {
         self.start += len;
+    }
+
+    /// Consumes the next `len` bytes, and returns them. If they fill most of the buffer, they keep it.
+    pub(crate) fn split_off(&mut self, len: usize) -> Cow<'_, [u8]> {
+        if self.start > 0 || len <= self.input.capacity() / 2 {
+            self.start += len;
+            return self.input[self.start - len..self.start].into();
+        }
+        let rest = self.input.split_off(len);
+        std::mem::replace(&mut self.input, rest).into()
     }
 
     /// Puts bytes back that were read too far.
@@ -186,6 +197,13 @@ impl Client {
     pub(crate) async fn fill(&mut self) -> io::Result<usize> {
         self.compact();
         self.input.reserve(ROOM);
+        poll_fn(|cx| self.connection.poll_append(cx, &mut self.input)).await
+    }
+
+    /// Like [`Self::fill`], but the buffer begins with the unused bytes, and grows only to `len` bytes.
+    pub(crate) async fn fill_up_to(&mut self, len: usize) -> io::Result<usize> {
+        self.input.drain(..std::mem::take(&mut self.start));
+        self.input.reserve_exact(len.saturating_sub(self.input.len()));
         poll_fn(|cx| self.connection.poll_append(cx, &mut self.input)).await
     }
 }

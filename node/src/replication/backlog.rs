@@ -3,28 +3,35 @@
 //! Each reader has its own position, and reads the bytes without a copy. A position is the number
 //! of bytes of the stream before it.
 
+use std::borrow::Cow;
 use std::collections::VecDeque;
+use std::ops::RangeInclusive;
 
-/// The size of a chunk, in bytes. Only whole chunks are dropped.
+/// The size of the chunks into which bytes are copied, and of the steps in which they are dropped.
 const CHUNK: usize = 16 * 1024;
+/// A buffer of such a length can become a chunk itself. A longer one would stay too long for its last bytes.
+pub(crate) const ADOPTED: RangeInclusive<usize> = 32 * 1024..=4 << 20;
 
-/// At most this number of chunks is dropped at once, so that no client waits until all memory is
-/// freed.
-const DROPPED_AT_ONCE: usize = 64;
+/// One call drops at most this number of bytes more than were added since the last one, so that no client
+/// waits until all memory is freed.
+const DROPPED_AT_ONCE: usize = 16 << 20;
 
 /// The end of a stream, from some position on.
 #[derive(Debug)]
 pub struct Backlog {
-    /// The position of the first byte that is kept.
+    /// The position of the first byte that is kept. It is in the first chunk.
     start: u64,
-    /// All chunks are full except the last.
-    chunks: VecDeque<Vec<u8>>,
+    end: u64,
+    /// The end at the last call of [`Backlog::trim`].
+    trimmed_at: u64,
+    /// Each chunk with its position. All are full except the last.
+    chunks: VecDeque<(u64, Vec<u8>)>,
 }
 
 impl Backlog {
     /// Makes an empty backlog for a stream that has reached this position.
     pub fn new(start: u64) -> Self {
-        Self { start, chunks: VecDeque::new() }
+        Self { start, end: start, trimmed_at: start, chunks: VecDeque::new() }
     }
 
     /// The position of the first byte that is kept.
@@ -34,12 +41,12 @@ impl Backlog {
 
     /// The position after the last byte.
     pub fn end(&self) -> u64 {
-        self.start + self.len() as u64
+        self.end
     }
 
     /// The number of bytes that are kept.
     pub fn len(&self) -> usize {
-        self.chunks.back().map_or(0, |last| (self.chunks.len() - 1) * CHUNK + last.len())
+        (self.end - self.start) as usize
     }
 
     /// Whether no byte is kept.
@@ -49,42 +56,66 @@ impl Backlog {
 
     /// The memory that it takes, in bytes.
     pub fn memory(&self) -> usize {
-        self.chunks.len() * (CHUNK + size_of::<Vec<u8>>())
+        let Some((first, last)) = self.chunks.front().zip(self.chunks.back()) else { return 0 };
+        (last.0 - first.0) as usize + last.1.capacity() + self.chunks.len() * size_of_val(last)
     }
 
     /// Adds bytes to the end of the stream.
     pub fn push(&mut self, mut bytes: &[u8]) {
         while !bytes.is_empty() {
             let chunk = match self.chunks.back_mut() {
-                Some(last) if last.len() < CHUNK => last,
+                Some((_, last)) if last.len() < last.capacity() => last,
                 _ => {
-                    self.chunks.push_back(Vec::with_capacity(CHUNK));
+                    self.chunks.push_back((self.end, Vec::with_capacity(CHUNK)));
                     continue;
                 }
             };
-            let (now, later) = bytes.split_at(bytes.len().min(CHUNK - chunk.len()));
+            let (now, later) = bytes.split_at(bytes.len().min(chunk.capacity() - chunk.len()));
             chunk.extend_from_slice(now);
+            self.end += now.len() as u64;
             bytes = later;
+        }
+    }
+
+    /// Like [`Backlog::push`], but keeps a long buffer instead of copying it.
+    pub(crate) fn append(&mut self, bytes: Cow<'_, [u8]>) {
+        match bytes {
+            Cow::Owned(mut bytes) if ADOPTED.contains(&bytes.len()) => {
+                crate::memory::expect_long_buffers();
+                self.chunks.back_mut().into_iter().for_each(|(_, last)| last.shrink_to_fit());
+                bytes.shrink_to_fit();
+                let position = self.end;
+                self.end += bytes.len() as u64;
+                self.chunks.push_back((position, bytes));
+            }
+            _ => self.push(&bytes),
         }
     }
 
     /// Returns bytes that follow a position; there may be more after them. Returns nothing at the
     /// end of the stream, and for a position that is not kept.
     pub fn read(&self, position: u64) -> &[u8] {
-        let Some(skipped) = position.checked_sub(self.start) else { return &[] };
-        let skipped = usize::try_from(skipped).unwrap_or(usize::MAX);
-        self.chunks.get(skipped / CHUNK).and_then(|chunk| chunk.get(skipped % CHUNK..)).unwrap_or_default()
+        self.pieces(position).next().unwrap_or_default()
+    }
+
+    /// Like [`Backlog::read`], for all bytes up to the end.
+    pub(crate) fn pieces(&self, position: u64) -> impl Iterator<Item = &[u8]> {
+        let first = match self.chunks.back() {
+            _ if !(self.start..self.end).contains(&position) => self.chunks.len(),
+            Some((last, _)) if *last <= position => self.chunks.len() - 1,
+            _ => self.chunks.partition_point(|(at, _)| *at <= position) - 1,
+        };
+        self.chunks.range(first..).map(move |(at, bytes)| &bytes[position.saturating_sub(*at) as usize..])
     }
 
     /// Drops the oldest bytes. At least `keep` bytes stay, and all from position `needed` on.
     pub fn trim(&mut self, keep: usize, needed: u64) {
-        for _ in 0..DROPPED_AT_ONCE {
-            let next = self.start + CHUNK as u64;
-            if self.len() <= CHUNK.saturating_add(keep) || next > needed {
-                return;
-            }
+        let added = self.end - std::mem::replace(&mut self.trimmed_at, self.end);
+        let surplus = self.len().saturating_sub(keep.saturating_add(1)) as u64;
+        let dropped = surplus.min(needed.saturating_sub(self.start)).min(added + DROPPED_AT_ONCE as u64);
+        self.start += dropped - dropped % CHUNK as u64;
+        while self.chunks.get(1).is_some_and(|(second, _)| *second <= self.start) {
             self.chunks.pop_front();
-            self.start = next;
         }
     }
 }
@@ -103,13 +134,13 @@ mod tests {
             let mut backlog = Backlog::new(begin);
             let (mut slow, mut end) = (begin, begin);
             for len in pieces {
-                backlog.push(part(end, usize::from(len)));
+                let piece = part(end, usize::from(len));
+                backlog.append(if len % 2 == 0 { piece.into() } else { piece.to_vec().into() });
                 end += u64::from(len);
                 // The slow reader reads one piece, a fast one all that there is.
                 let mut fast = slow;
-                while !backlog.read(fast).is_empty() {
-                    let piece = backlog.read(fast);
-                    assert!(piece == part(fast, piece.len()));
+                for piece in backlog.pieces(slow) {
+                    assert!(piece == part(fast, piece.len()) && piece == backlog.read(fast));
                     fast += piece.len() as u64;
                 }
                 assert_eq!((fast, backlog.end()), (end, end));
@@ -120,6 +151,19 @@ mod tests {
             // Without a reader, little more than `keep` bytes stays.
             (0..1000).for_each(|_| backlog.trim(keep, u64::MAX));
             backlog.len() <= keep + CHUNK && backlog.end() == end
+        }
+    }
+
+    #[test]
+    fn a_long_write_is_not_copied_and_pushes_as_much_out() {
+        let mut backlog = Backlog::new(0);
+        for _ in 0..5 {
+            let (write, position) = (vec![0; 3 << 20], backlog.end());
+            let address = write.as_ptr();
+            backlog.append(write.into());
+            assert_eq!(backlog.read(position).as_ptr(), address);
+            backlog.trim(CHUNK, u64::MAX);
+            assert!(backlog.len() <= 2 * CHUNK && backlog.memory() < 4 << 20);
         }
     }
 

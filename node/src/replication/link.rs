@@ -6,6 +6,7 @@
 
 use std::convert::Infallible;
 use std::ops::{Deref, DerefMut};
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -200,7 +201,16 @@ impl DerefMut for Wire {
 impl Wire {
     /// Reads more. The error says why there is no more.
     pub(super) async fn read(&mut self) -> Result<usize, String> {
-        match self.client.fill().await {
+        self.read_up_to(None).await
+    }
+
+    /// Like [`Self::read`], with a buffer of `size` bytes while it is not full.
+    async fn read_up_to(&mut self, size: Option<usize>) -> Result<usize, String> {
+        let read = match size.filter(|size| *size > self.rest().len()) {
+            Some(size) => self.client.fill_up_to(size).await,
+            None => self.client.fill().await,
+        };
+        match read {
             Ok(0) => Err("connection lost".to_owned()),
             Ok(len) => {
                 let mut engine = self.shared.borrow_mut();
@@ -461,7 +471,7 @@ async fn repeat_stream(
         let control = &shared.borrow().control;
         (Rc::clone(&control.log), Arc::clone(&control.clients[client].outbox.wake))
     };
-    let (mut next_ack, mut durable) = (Instant::now(), DurableOffset::default());
+    let (mut next_ack, mut durable) = (pin!(sleep_until(Instant::now())), DurableOffset::default());
     loop {
         while shared.borrow().control.loading.is_some() {
             // During DEBUG RELOAD the stream waits until all keys are there again.
@@ -476,11 +486,7 @@ async fn repeat_stream(
             let is_held =
                 server.paused().is_some() || server.control.aof.is_behind() || server.control.is_ending();
             let is_full = is_held && wire.rest().len() >= MOST_AHEAD;
-            let (used, repeated) = match is_held {
-                true => (0, Ok(false)),
-                false => repeater.go_on(&mut server, wire.rest()),
-            };
-            wire.consume(used);
+            let repeated = if is_held { Ok(false) } else { repeater.go_on_with(&mut server, wire) };
             server.note_stream_read(wire.rest().len());
             let is_open = server.control.clients[client].close == Close::Open;
             let offset = server.control.replication_offset();
@@ -516,8 +522,8 @@ async fn repeat_stream(
             let aof = &shared.borrow().control.aof;
             durable.advance(&aof.facts(), aof.last_group(), offset)
         };
-        if ack_requested || is_news || next_ack <= Instant::now() {
-            next_ack = Instant::now() + Duration::from_secs(1);
+        if ack_requested || is_news || next_ack.deadline() <= Instant::now() {
+            next_ack.as_mut().reset(Instant::now() + Duration::from_secs(1));
             // An acknowledgement of any offset would count for `min-replicas-to-write`.
             if !shared.borrow().control.replication.lineage().lacks_write() {
                 let request =
@@ -530,13 +536,13 @@ async fn repeat_stream(
             continue;
         }
         tokio::select! {
-            read = wire.read(), if !is_full => if read.is_err() {
+            read = wire.read_up_to(repeater.long_buffer()), if !is_full => if read.is_err() {
                 log.notice("Connection with master lost.");
                 log.notice("Caching the disconnected master state.");
                 return Err(Ended::AtOnce);
             },
             () = wake.notified() => {}
-            () = sleep_until(next_ack) => {}
+            () = &mut next_ack => {}
             () = sleep(LOOK), if is_held => {}
         }
     }

@@ -24,6 +24,7 @@ mod shutdown;
 mod shutdown_failover;
 mod unapplied;
 
+use std::borrow::Cow;
 use std::collections::{BTreeSet, VecDeque};
 
 use slotproof_model::shard::{Event, FilePlace, Outcome};
@@ -216,17 +217,17 @@ impl Server<'_> {
     }
 
     /// Adds writes of this server to the stream, unless it follows a master.
-    pub(crate) fn feed_replicas(&mut self, writes: &[u8]) {
+    pub(crate) fn feed_replicas(&mut self, writes: Cow<'_, [u8]>) {
         if self.control.replication.master.is_none() {
             self.extend_stream(writes);
         }
     }
 
     /// Adds bytes to the stream, and wakes the connections of the replicas.
-    fn extend_stream(&mut self, bytes: &[u8]) {
+    fn extend_stream(&mut self, bytes: Cow<'_, [u8]>) {
         let Some(backlog) = &mut self.control.replication.backlog else { return };
         let before = backlog.memory();
-        backlog.push(bytes);
+        backlog.append(bytes);
         let has_grown = backlog.memory() != before;
         for i in 0..self.control.replication.replicas.len() {
             let client = self.control.replication.replicas[i];

@@ -2,14 +2,17 @@
 //!
 //! It gets the bytes from its caller: [`super::link`] reads them from a connection.
 
+use std::borrow::Cow;
 use std::time::{Duration, Instant};
 
 use slotproof_model::NodeId;
 use slotproof_model::shard::Event;
 
+use super::backlog::ADOPTED;
 use super::shutdown_failover::asked_successor;
 use crate::engine::{Call, Command, Flag, MAX_REPEATED_STRING, Place, Server, is_write_of_job, selected_by};
-use crate::resp::{Args, Limits, OwnedArgs, Parser, Protocol, Reply};
+use crate::net::Client;
+use crate::resp::{Args, Limits, OwnedArgs, Parser, Protocol, Reply, keys_ahead};
 
 /// An ECHO that begins with this text tells replicas the slots of their master.
 const SLOTS_OF_MASTER: &[u8] = b"slotproof-slots ";
@@ -90,11 +93,33 @@ impl Repeater {
     pub fn go_on(&mut self, server: &mut Server<'_>, input: &[u8]) -> (usize, Result<bool, String>) {
         let mut whole = 0;
         let result = server.while_repeating(|server| self.repeat(server, input, &mut whole));
-        server.extend_stream(&input[..whole]);
-        self.parsed -= whole;
+        self.pass_on(server, input[..whole].into());
+        (whole, result)
+    }
+
+    /// Like [`Self::go_on`], but consumes the bytes. So the backlog can keep their buffer.
+    pub(super) fn go_on_with(&mut self, server: &mut Server<'_>, input: &mut Client) -> Result<bool, String> {
+        let mut whole = 0;
+        let result = server.while_repeating(|server| self.repeat(server, input.rest(), &mut whole));
+        self.pass_on(server, input.split_off(whole));
+        result
+    }
+
+    /// Returns the size of the buffer for a long request that has begun. It also has room for short
+    /// arguments at its end, and for the head of the next request.
+    pub(super) fn long_buffer(&self) -> Option<usize> {
+        const MARGIN: usize = 256;
+        let (argument, following) = self.parser.awaited()?;
+        // A buffer for many long arguments has to double, or it would be copied for each of them.
+        let is_alone = self.parsed == 0 && argument.start < argument.len() && following <= 2;
+        (is_alone && ADOPTED.contains(&argument.len())).then_some(argument.end + MARGIN)
+    }
+
+    fn pass_on(&mut self, server: &mut Server<'_>, repeated: Cow<'_, [u8]>) {
+        self.parsed -= repeated.len();
+        server.extend_stream(repeated);
         // The append-only file reads the writes too.
         server.hand_over();
-        (whole, result)
     }
 
     /// Repeats requests. `whole` becomes the number of bytes that are repeated and belong to no
@@ -105,8 +130,14 @@ impl Repeater {
         const TURN: Duration = Duration::from_millis(1);
         let limits = Limits { max_bulk: MAX_REPEATED_STRING, unauthenticated: false };
         let begun = Instant::now();
+        // How many of the next requests have their keys in the processor's cache.
+        let mut prefetched = 0;
         for count in 1.. {
             let bytes = &input[self.parsed..];
+            if prefetched == 0 && self.parser.wanted() == 0 && !bytes.is_empty() {
+                prefetched = server.data.dbs.get(self.db).map_or(0, |db| db.prefetch(keys_ahead(bytes)));
+            }
+            prefetched = prefetched.saturating_sub(1);
             let Some(len) = self.parser.parse(bytes, &limits).map_err(|e| e.to_string())? else { break };
             let args = self.parser.args(bytes);
             let successor = asked_successor(args);

@@ -98,16 +98,14 @@ impl Replica {
 }
 
 impl Replication {
-    /// Returns the next bytes for a replica, from its dump or from the stream. There may be more
-    /// after them.
-    pub(crate) fn next_for(&self, replica: &Replica) -> &[u8] {
-        match replica.stage {
-            Stage::TakesDump => self.dump.as_ref().map_or(&[], |dump| dump.pieces.read(replica.dump_taken)),
-            Stage::Online if !replica.awaits_ack => {
-                self.backlog.as_ref().map_or(&[], |backlog| backlog.read(replica.position))
-            }
-            Stage::Waiting | Stage::Online => &[],
-        }
+    /// Returns the next bytes for a replica in pieces, from its dump or from the stream.
+    pub(crate) fn next_for<'a>(&'a self, replica: &Replica) -> impl Iterator<Item = &'a [u8]> + use<'a> {
+        let (source, position) = match replica.stage {
+            Stage::TakesDump => (self.dump.as_ref().map(|dump| &dump.pieces), replica.dump_taken),
+            Stage::Online if !replica.awaits_ack => (self.backlog.as_ref(), replica.position),
+            Stage::Waiting | Stage::Online => (None, 0),
+        };
+        source.into_iter().flat_map(move |source| source.pieces(position))
     }
 
     /// Notes that a replica has taken this number of the bytes that [`Replication::next_for`]

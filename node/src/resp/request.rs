@@ -157,6 +157,27 @@ impl OwnedArgs {
     }
 }
 
+/// A request as [`write_request`] writes it, whose arguments can still be read.
+#[derive(Debug)]
+pub(crate) struct EncodedRequest(OwnedArgs);
+
+impl EncodedRequest {
+    pub(crate) fn new<A: AsRef<[u8]>>(args: &[A]) -> Self {
+        let mut bytes = Vec::with_capacity(request_len(args.iter()));
+        write_head(&mut bytes, b'*', args.len());
+        let ranges = args.iter().map(|arg| write_bulk(&mut bytes, arg.as_ref())).collect();
+        Self(OwnedArgs { bytes, ranges })
+    }
+
+    pub(crate) fn args(&self) -> Args<'_> {
+        self.0.args()
+    }
+
+    pub(crate) fn into_bytes(self) -> Vec<u8> {
+        self.0.bytes
+    }
+}
+
 /// The parser of one connection. Each call gets all bytes from the start of the current request.
 #[derive(Debug, Default)]
 pub struct Parser {
@@ -398,18 +419,33 @@ impl Parser {
 
 /// Writes a request as an array of bulk strings.
 pub fn write_request<A: AsRef<[u8]>>(out: &mut Vec<u8>, args: impl ExactSizeIterator<Item = A>) {
-    let head = |out: &mut Vec<u8>, mark: u8, n: usize| {
-        out.push(mark);
-        out.extend_from_slice(itoa::Buffer::new().format(n).as_bytes());
-        out.extend_from_slice(b"\r\n");
-    };
-    head(out, b'*', args.len());
+    write_head(out, b'*', args.len());
     for arg in args {
-        let arg = arg.as_ref();
-        head(out, b'$', arg.len());
-        out.extend_from_slice(arg);
-        out.extend_from_slice(b"\r\n");
+        write_bulk(out, arg.as_ref());
     }
+}
+
+/// Returns the number of bytes that [`write_request`] writes.
+pub(crate) fn request_len<A: AsRef<[u8]>>(args: impl ExactSizeIterator<Item = A>) -> usize {
+    let head = |n: usize| n.max(1).ilog10() as usize + 4;
+    head(args.len()) + args.map(|arg| head(arg.as_ref().len()) + arg.as_ref().len() + 2).sum::<usize>()
+}
+
+#[inline]
+fn write_head(out: &mut Vec<u8>, mark: u8, n: usize) {
+    out.push(mark);
+    out.extend_from_slice(itoa::Buffer::new().format(n).as_bytes());
+    out.extend_from_slice(b"\r\n");
+}
+
+/// Writes a bulk string, and returns where its content is.
+#[inline]
+fn write_bulk(out: &mut Vec<u8>, content: &[u8]) -> Range<usize> {
+    write_head(out, b'$', content.len());
+    let start = out.len();
+    out.extend_from_slice(content);
+    out.extend_from_slice(b"\r\n");
+    start..start + content.len()
 }
 
 /// Returns the first argument of each command in `input`, which is the key for most commands.
