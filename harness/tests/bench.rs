@@ -86,6 +86,16 @@ fn bench_measures_requests_over_tls() -> io::Result<()> {
 
 #[test]
 #[ignore = "slow"]
+fn bench_sweeps_a_replica_and_the_resident_memory() -> io::Result<()> {
+    let out = bench(&["--sweep", "replica"])?.success()?;
+    assert_eq!(out.stdout.matches("µs").count(), 2 * 7, "{}", out.text());
+    let out = bench(&["--sweep", "resident", "--only", "hashes"])?.success()?;
+    assert_eq!(out.stdout.lines().skip(2).count(), 3, "{}", out.text());
+    Ok(())
+}
+
+#[test]
+#[ignore = "slow"]
 fn bench_sweeps_commands_and_chosen_shapes() -> io::Result<()> {
     let out = bench(&["--sweep", "commands"])?.success()?;
     assert_eq!(out.stdout.matches("µs").count(), 10 + 2 * 24, "{}", out.text());

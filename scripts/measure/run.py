@@ -28,6 +28,8 @@ TIMES: dict[str, Subject] = {
     "redis-benchmark": serving.redis_benchmark,
     "tls": serving.tls,
     "sweeps": serving.sweeps,
+    "replica": serving.replica,
+    "resident": serving.resident,
     "saving": serving.saving,
     "hand-over": serving.hand_over,
     "criterion": serving.criterion,

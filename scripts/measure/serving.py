@@ -130,6 +130,22 @@ def sweeps(programs: Programs) -> Blocks:
     return {"memory": summary("memory", 1, "bytes for each key", 2), "commands": summary("commands", 3, "µs", 3)}
 
 
+def by_name(report: Any) -> list[Any]:
+    """Returns the rows of a sweep, sorted by their names and the numbers in them."""
+    return sorted(report["rows"], key=lambda row: re.sub(r"\d+", lambda it: it[0].zfill(9), row["name"]))
+
+
+def replica(programs: Programs) -> Blocks:
+    rows = [with_share(row["name"], row["medians"]) for row in by_name(bench(programs, "--sweep", "replica"))]
+    return {"replica": table(["µs", *titles(programs), "share"], rows)}
+
+
+def resident(programs: Programs) -> Blocks:
+    rows = by_name(bench(programs, "--sweep", "resident", "--rounds", 1))
+    sizes = {row["name"]: [size / 2**20 for size in row["medians"]] for row in rows}
+    return {"resident": table(["MB above the empty server", *titles(programs)], plain_rows(sizes))}
+
+
 def saving(programs: Programs) -> Blocks:
     def measure(server: Server) -> Figures:
         figures = {}

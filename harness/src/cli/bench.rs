@@ -33,7 +33,8 @@ pub(crate) struct Bench {
     tls: Vec<PathBuf>,
     /// Measure only the memory of many shapes of data, or the processor time of the most used commands. The
     /// worst rows come first. A shape has at most --keys elements, and a command gets a tenth of --requests.
-    #[arg(long, value_parser = ["memory", "commands"], conflicts_with_all = ["atomic", "tls"])]
+    /// `replica` measures SET with a replica, and `resident` the memory that stays after most data has gone.
+    #[arg(long, value_parser = ["memory", "commands", "replica", "resident"], conflicts_with_all = ["atomic", "tls"])]
     sweep: Option<String>,
     /// Sweep only the shapes or commands whose names contain this text: `zset`, `10 x`, `HGET`.
     #[arg(long, value_name = "TEXT", requires = "sweep")]
@@ -106,7 +107,12 @@ fn all(args: &Bench) -> io::Result<()> {
     };
     let report = match (&args.sweep, &args.tls[..]) {
         (Some(what), _) => {
-            let what = if what == "memory" { Sweep::Memory } else { Sweep::Commands };
+            let what = match what.as_str() {
+                "memory" => Sweep::Memory,
+                "replica" => Sweep::Replica,
+                "resident" => Sweep::Resident,
+                _ => Sweep::Commands,
+            };
             sweep(contestants, &plan, what, args.only.as_deref().unwrap_or_default(), |text| {
                 out::passing(text)
             })?

@@ -1,13 +1,15 @@
 //! Measures many shapes of data or many commands, to find those in which a server is weak.
 
 mod commands;
+mod replica;
+mod resident;
 mod shapes;
 
 use std::io;
 
 use super::{Contestant, Plan, Report, in_rounds};
 use crate::admin::resp::Connection;
-use crate::lab::cluster::Cluster;
+use crate::lab::cluster::{Cluster, Program};
 
 /// What a sweep measures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,6 +19,11 @@ pub enum Sweep {
     Memory,
     /// The processor time of common commands. Each gets a tenth of [`Plan::requests`].
     Commands,
+    /// The processor time of SET at a master and at its replica, for values of 1 KiB to 1 MiB.
+    Replica,
+    /// The resident memory after most data has gone, and with idle connections. The data has about 50 bytes
+    /// for each of [`Plan::keys`].
+    Resident,
 }
 
 /// Like [`super::compare`], for a sweep. The rows with the greatest [`super::Row::share`] come first.
@@ -31,20 +38,24 @@ pub fn sweep(
     only: &str,
     told: impl FnMut(&str),
 ) -> io::Result<Report> {
-    let mut report = in_rounds(contestants, plan, told, |program, plan| {
-        let options: &[&str] = if what == Sweep::Memory { shapes::OPTIONS } else { &[] };
-        let alone = Cluster::start(1, program, options, false)?;
-        alone.form(1)?;
-        match what {
-            Sweep::Memory => shapes::measure(&alone.nodes[0], plan, only),
-            Sweep::Commands => commands::measure(&alone.nodes[0], plan, only),
-        }
+    let mut report = in_rounds(contestants, plan, told, |program, plan| match what {
+        Sweep::Memory => shapes::measure(&alone(program, shapes::OPTIONS)?.nodes[0], plan, only),
+        Sweep::Commands => commands::measure(&alone(program, &[])?.nodes[0], plan, only),
+        Sweep::Replica => replica::measure(program, plan, only),
+        Sweep::Resident => resident::measure(program, plan, only),
     })?;
     if report.rows.is_empty() {
         return Err(io::Error::other(format!("no name of a shape or command contains {only:?}")));
     }
     report.rows.sort_by(|a, b| b.share().total_cmp(&a.share()));
     Ok(report)
+}
+
+/// Starts a cluster of one node.
+fn alone(program: &Program, options: &[&str]) -> io::Result<Cluster> {
+    let cluster = Cluster::start(1, program, options, false)?;
+    cluster.form(1)?;
+    Ok(cluster)
 }
 
 /// Sends `count` requests in pipelines. An error reply ends it.
