@@ -19,22 +19,21 @@ const TURN: Duration = Duration::from_micros(700);
 const PAUSE: Duration = Duration::from_millis(1);
 /// Less waste than this is never worth any work, in bytes.
 const LEAST_WASTE: usize = 1 << 20;
-/// A run is followed by a rest of this many times its work.
+/// A run is followed by a rest of this many times its work, unless half of the memory in use is freed.
 const REST: u32 = 10;
 
 /// Watches the memory for as long as the server runs.
 pub(crate) async fn reclaim(shared: Shared) {
     let purge = Rc::clone(&shared.borrow().control.purge);
-    let (mut trigger, mut wait) = (Trigger::default(), INTERVAL);
+    let mut trigger = Trigger::default();
     loop {
-        let is_asked = timeout(std::mem::replace(&mut wait, INTERVAL), purge.notified()).await.is_ok();
+        let is_asked = timeout(INTERVAL, purge.notified()).await.is_ok();
         let Some(before) = Sizes::measure(&shared) else { continue };
         if trigger.is_due(before) || is_asked {
             let mut run = Run { shared: &shared, work: Duration::ZERO };
             if let Some(after) = run.complete().await {
-                trigger = Trigger::after_run(before, after);
+                trigger = Trigger::after_run(before, after, run.work);
             }
-            wait = INTERVAL.max(run.work * REST);
         }
     }
 }
@@ -66,18 +65,28 @@ struct Trigger {
     floor: usize,
     /// Whether the last measurement had too much waste. A single one may lie between two long requests.
     was_high: bool,
+    /// What is left of the rest after the last run, and the memory that was in use when that run began.
+    rest: Duration,
+    used: usize,
 }
 
 impl Trigger {
-    fn after_run(before: Sizes, after: Sizes) -> Self {
+    fn after_run(before: Sizes, after: Sizes, work: Duration) -> Self {
         // The run may have missed what was freed meanwhile.
-        Self { floor: after.waste.saturating_sub(before.used.saturating_sub(after.used)), was_high: false }
+        Self {
+            floor: after.waste.saturating_sub(before.used.saturating_sub(after.used)),
+            was_high: false,
+            rest: work * REST,
+            used: before.used,
+        }
     }
 
     fn is_due(&mut self, now: Sizes) -> bool {
         self.floor = self.floor.min(now.waste);
+        self.rest = self.rest.saturating_sub(INTERVAL);
+        let is_rested = self.rest.is_zero() || now.used < self.used / 2;
         let is_high = now.waste - self.floor > now.tolerance();
-        std::mem::replace(&mut self.was_high, is_high) && is_high
+        std::mem::replace(&mut self.was_high, is_high) && is_high && is_rested
     }
 }
 
@@ -148,9 +157,11 @@ mod tests {
             wastes.iter().position(|waste| trigger.is_due(sizes(80, *waste)))
         };
         assert_eq!(starts(Trigger::default(), &[10, 10, 50, 0, 11, 11]), Some(5));
-        let futile = Trigger::after_run(sizes(80, 50), sizes(80, 50));
+        let futile = Trigger::after_run(sizes(80, 50), sizes(80, 50), Duration::ZERO);
         assert_eq!(starts(futile, &[60, 60, 20, 40, 40]), Some(4));
-        let overtaken = Trigger::after_run(sizes(130, 50), sizes(80, 50));
+        let overtaken = Trigger::after_run(sizes(130, 50), sizes(80, 50), Duration::ZERO);
         assert_eq!(starts(overtaken, &[50, 50]), Some(1));
+        let resting = |used| Trigger::after_run(sizes(used, 50), sizes(used, 0), INTERVAL / 2);
+        assert_eq!([100, 200].map(|used| starts(resting(used), &[50; 9])), [Some(4), Some(1)]);
     }
 }

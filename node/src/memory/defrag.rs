@@ -38,10 +38,14 @@ impl<T: Defrag> Defrag for Option<T> {
 /// the next copy would take it.
 pub(crate) fn fill_cache(size: usize) {
     const LARGEST_CACHED: usize = 1032;
-    /// Versions of glibc keep 7 or 16 places of each size.
-    const PLACES: usize = 16;
+    fn hold(size: usize, places: usize) {
+        if places > 0 {
+            let _place = black_box(Vec::<u8>::with_capacity(size));
+            hold(size, places - 1);
+        }
+    }
     if size <= LARGEST_CACHED {
-        black_box([(); PLACES].map(|()| Vec::<u8>::with_capacity(size)));
+        hold(size, super::release::cached_places());
     }
 }
 

@@ -11,3 +11,7 @@ impl Release {
         false
     }
 }
+
+pub(super) fn cached_places() -> usize {
+    0
+}
