@@ -22,7 +22,7 @@ use crate::data::Keyspace;
 use crate::resp::{Args, EncodedRequest, OwnedArgs, request_len, write_request};
 
 /// A buffer with a request of this length is given to the backlog, and not copied. In bytes.
-const LONG: usize = 32 * 1024;
+const LONG: usize = 8 * 1024;
 
 /// Requests that repeat writes. A SELECT stands where the database changes.
 #[derive(Debug, Default)]

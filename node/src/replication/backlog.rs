@@ -10,7 +10,7 @@ use std::ops::RangeInclusive;
 /// The size of the chunks into which bytes are copied, and of the steps in which they are dropped.
 const CHUNK: usize = 16 * 1024;
 /// A buffer of such a length can become a chunk itself. A longer one would stay too long for its last bytes.
-pub(crate) const ADOPTED: RangeInclusive<usize> = 32 * 1024..=4 << 20;
+pub(super) const ADOPTED: RangeInclusive<usize> = 8 * 1024..=4 << 20;
 
 /// One call drops at most this number of bytes more than were added since the last one, so that no client
 /// waits until all memory is freed.

@@ -109,10 +109,12 @@ impl Repeater {
     /// arguments at its end, and for the head of the next request.
     pub(super) fn long_buffer(&self) -> Option<usize> {
         const MARGIN: usize = 256;
+        /// Shorter requests gain more if several share a read.
+        const LONG: usize = 32 * 1024;
         let (argument, following) = self.parser.awaited()?;
         // A buffer for many long arguments has to double, or it would be copied for each of them.
         let is_alone = self.parsed == 0 && argument.start < argument.len() && following <= 2;
-        (is_alone && ADOPTED.contains(&argument.len())).then_some(argument.end + MARGIN)
+        (is_alone && (LONG..=*ADOPTED.end()).contains(&argument.len())).then_some(argument.end + MARGIN)
     }
 
     fn pass_on(&mut self, server: &mut Server<'_>, repeated: Cow<'_, [u8]>) {

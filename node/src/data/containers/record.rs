@@ -596,7 +596,7 @@ impl Record {
         allocated(self.layout()) + value
     }
 
-    /// Changes the value and the expiry. Returns the old value of a wide record.
+    /// Changes the value and the expiry. Returns the old value of a wide record, unless it was overwritten.
     #[inline]
     pub(crate) fn replace(&mut self, content: Content<'_>, expiry: i64) -> Option<Value> {
         let old = self.head();
@@ -633,7 +633,13 @@ impl Record {
     fn replace_wide(&mut self, content: Content<'_>, is_short: bool, expiry: i64) -> Option<Value> {
         if !is_short && self.as_value().is_some() && matches!(self.value(), ValueRef::Str(_)) {
             self.set_expiry(expiry);
-            return Some(std::mem::replace(self.as_value()?, content.into_value()));
+            return match (self.as_value()?, content) {
+                (Value::Str(Str::Fixed(old)), Content::Bytes(new)) if old.len() == new.len() => {
+                    old.copy_from_slice(new);
+                    None
+                }
+                (old, content) => Some(std::mem::replace(old, content.into_value())),
+            };
         }
         let new = Self::new(self.key(), content, expiry, self.used());
         std::mem::replace(self, new).into_long_value()
@@ -733,6 +739,7 @@ mod tests {
     fn content(kind: u8, len: u8, bytes: &[u8]) -> Content<'_> {
         match kind % 10 {
             0 => Content::Int((i64::from(len) - 100) << (len % 57)),
+            2 if len > 128 => Content::Bytes(if len > 192 { &[1; 300] } else { &[2; 300] }),
             1 | 2 => Content::Bytes(&bytes[..usize::from(len).min(bytes.len())]),
             3 => Content::Value(Value::Str(Str::Fixed(bytes.repeat(3).into()))),
             4 => Content::Value(Value::Str(Str::Grown(bytes[usize::from(len)..].into()))),
