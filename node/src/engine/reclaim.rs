@@ -30,9 +30,9 @@ pub(crate) async fn reclaim(shared: Shared) {
         let is_asked = timeout(INTERVAL, purge.notified()).await.is_ok();
         let Some(before) = Sizes::measure(&shared) else { continue };
         if trigger.is_due(before) || is_asked {
-            let mut run = Run { shared: &shared, work: Duration::ZERO };
+            let mut run = Run { shared: &shared, work: Duration::ZERO, most_used: before.used };
             if let Some(after) = run.complete().await {
-                trigger = Trigger::after_run(before, after, run.work);
+                trigger = Trigger::after_run(Sizes { used: run.most_used, ..before }, after, run.work);
             }
         }
     }
@@ -65,7 +65,7 @@ struct Trigger {
     floor: usize,
     /// Whether the last measurement had too much waste. A single one may lie between two long requests.
     was_high: bool,
-    /// What is left of the rest after the last run, and the memory that was in use when that run began.
+    /// What is left of the rest after the last run, and the most memory that was in use during it.
     rest: Duration,
     used: usize,
 }
@@ -74,7 +74,7 @@ impl Trigger {
     fn after_run(before: Sizes, after: Sizes, work: Duration) -> Self {
         // The run may have missed what was freed meanwhile.
         Self {
-            floor: after.waste.saturating_sub(before.used.saturating_sub(after.used)),
+            floor: after.waste.saturating_sub(before.used.saturating_sub(after.used)).min(before.waste),
             was_high: false,
             rest: work * REST,
             used: before.used,
@@ -94,6 +94,8 @@ struct Run<'a> {
     shared: &'a Shared,
     /// The time of all its turns.
     work: Duration,
+    /// The most memory that was in use after a turn, in bytes.
+    most_used: usize,
 }
 
 impl Run<'_> {
@@ -140,7 +142,7 @@ impl Run<'_> {
             }
             // A turn in which the process stood still must not prolong the rest.
             self.work += begun.elapsed().min(2 * TURN);
-            self.shared.borrow_mut().server().spike("active-defrag-cycle", begun);
+            self.most_used = self.most_used.max(self.shared.borrow().control.used_memory());
             sleep(PAUSE).await;
         }
     }
@@ -161,6 +163,8 @@ mod tests {
         assert_eq!(starts(futile, &[60, 60, 20, 40, 40]), Some(4));
         let overtaken = Trigger::after_run(sizes(130, 50), sizes(80, 50), Duration::ZERO);
         assert_eq!(starts(overtaken, &[50, 50]), Some(1));
+        let refilled = Trigger::after_run(sizes(80, 20), sizes(80, 50), Duration::ZERO);
+        assert_eq!(starts(refilled, &[50, 50]), Some(1));
         let resting = |used| Trigger::after_run(sizes(used, 50), sizes(used, 0), INTERVAL / 2);
         assert_eq!([100, 200].map(|used| starts(resting(used), &[50; 9])), [Some(4), Some(1)]);
     }
