@@ -38,14 +38,10 @@ impl<T: Defrag> Defrag for Option<T> {
 /// the next copy would take it.
 pub(crate) fn fill_cache(size: usize) {
     const LARGEST_CACHED: usize = 1032;
-    fn hold(size: usize, places: usize) {
-        if places > 0 {
-            let _place = black_box(Vec::<u8>::with_capacity(size));
-            hold(size, places - 1);
-        }
-    }
+    /// glibc 2.36 keeps 7 places of each size. With more, small values end up closer together.
+    const PLACES: usize = 16;
     if size <= LARGEST_CACHED {
-        hold(size, super::release::cached_places());
+        black_box([(); PLACES].map(|()| Vec::<u8>::with_capacity(size)));
     }
 }
 

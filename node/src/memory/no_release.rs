@@ -11,7 +11,3 @@ impl Release {
         false
     }
 }
-
-pub(super) fn cached_places() -> usize {
-    0
-}

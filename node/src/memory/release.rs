@@ -3,10 +3,9 @@
 //! `malloc_trim` does that in one go, for up to 0.3 s for each GB, and no thread can use the heap
 //! meanwhile. So this allocates the gaps, from large to small, discards their pages, and frees them again.
 
-use std::ffi::{CStr, c_void};
+use std::ffi::c_void;
 use std::ops::Range;
 use std::ptr::NonNull;
-use std::sync::LazyLock;
 
 /// The most bytes that one step discards.
 const LARGEST_PIECE: usize = 1 << 20;
@@ -93,15 +92,4 @@ fn heap() -> Option<Range<usize>> {
     // SAFETY: with 0 the function changes nothing.
     let end = unsafe { libc::sbrk(0) }.addr();
     Some(start..end).filter(|heap| end != usize::MAX && heap.contains(&probe.as_ptr().addr()))
-}
-
-/// Returns how many freed places of one size fill the cache of a thread. Too many only cost time, so recent
-/// versions get a margin.
-pub(super) fn cached_places() -> usize {
-    static PLACES: LazyLock<usize> = LazyLock::new(|| {
-        // SAFETY: the function returns a static text that ends with a zero.
-        let version = unsafe { CStr::from_ptr(libc::gnu_get_libc_version()) };
-        if version < c"2.42" { 7 } else { 16 }
-    });
-    *PLACES
 }
