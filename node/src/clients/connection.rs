@@ -29,8 +29,6 @@ const LOOK_AHEAD: usize = 16 * 1024;
 pub(super) const OUTPUT_LIMIT: usize = 4 * 1024 * 1024;
 /// A request of up to this many bytes is parsed so quickly that this may count as time of its command.
 const SHORT_REQUEST: usize = 1024;
-/// The approximate memory of the task and the socket of a connection.
-const TASK_BYTES: usize = 1024;
 
 /// Serves a client until it or the server ends the connection.
 pub(super) async fn serve(shared: Shared, client: Place) {
@@ -38,8 +36,6 @@ pub(super) async fn serve(shared: Shared, client: Place) {
         serve_requests(&shared, client).await;
     }
     let mut engine = shared.borrow_mut();
-    let memory = engine.control.clients[client].memory();
-    engine.control.freed.add(memory + TASK_BYTES);
     engine.server().forget(client);
     engine.control.clients_memory -= engine.control.clients[client].weight;
     engine.control.clients.remove(client);
@@ -177,6 +173,7 @@ impl Connection {
         let session = &mut server.control.clients[client];
         (session.active_ms, session.last_write) = (now, Some(offset));
         self.input.release_spare();
+        self.parser.release_spare();
         self.input.update_sizes(session);
         let input = session.queued_input;
         server.control.stats.waiting.input(input, now / 1000);
@@ -294,7 +291,7 @@ impl Connection {
             return Event::Ended;
         }
         let mut stream = self.stream.borrow_mut();
-        match engine.server().send_output(self.client, |bytes| stream.poll_write(cx, bytes)) {
+        match engine.server().send_pieces(self.client, |pieces| stream.poll_write(cx, pieces)) {
             Ok(()) => Event::Progress,
             Err(_) => Event::Ended,
         }

@@ -16,6 +16,7 @@
 mod awaited;
 mod census;
 pub(crate) mod containers;
+mod defrag;
 mod events;
 mod eviction;
 mod field_expiry;
@@ -37,6 +38,7 @@ use ahash::RandomState;
 use slotproof_model::{SLOTS, Slot, SlotSet, key_slot};
 
 pub use containers::element::Element;
+pub(crate) use defrag::DefragCursor;
 pub use events::{EventKind, Notices};
 pub use eviction::{Candidates, Draw, Pick};
 pub use garbage::{Garbage, Lazy};
@@ -614,6 +616,12 @@ impl Keyspace {
     /// Returns the keys recorded by [`Keyspace::record_dropped`] since the last call, in order.
     pub fn take_dropped(&mut self) -> Vec<Box<[u8]>> {
         self.dropped.as_mut().map(std::mem::take).unwrap_or_default()
+    }
+
+    /// Whether deleted keys or fields wait to be taken.
+    #[inline]
+    pub(crate) fn has_dropped(&self) -> bool {
+        !self.dropped_fields.is_empty() || self.dropped.as_ref().is_some_and(|keys| !keys.is_empty())
     }
 
     /// Deletes all keys of a slot and returns their number.

@@ -20,6 +20,7 @@ use super::bytes::Bytes;
 use super::element::{number_width, signed};
 use crate::data::types::value::{Str, StrRef, Typed, Value, ValueRef};
 use crate::data::{Hash, List, Set, Stream, Zset};
+use crate::memory::defrag::{self, Defrag};
 use crate::memory::{cells, of_array, prefetch, taken};
 
 /// The expiry of a key that never expires.
@@ -80,7 +81,7 @@ impl Form {
 }
 
 /// A value that is not a short string, or whose key is very long.
-trait Wide: Any {
+trait Wide: Any + Defrag {
     /// Returns the number by which [`Record::body`] finds this type.
     fn kind(&self) -> u8;
 
@@ -289,8 +290,8 @@ impl Head {
 /// has the layout of [`Head::wide_layout`], with all that the form announces. Otherwise
 /// it has the layout of [`Head::layout`], and all bytes that the head announces are initialized.
 ///
-/// Embedded bytes point into the allocation. So no `&mut` to their collection leaves this module,
-/// and the allocation does not move, before they are detached.
+/// Embedded bytes point into the allocation. So no `&mut` to their collection leaves this module
+/// before they are detached, and they follow if the allocation moves.
 pub(crate) struct Record(NonNull<Head>);
 
 // SAFETY: a record owns what it points to, as a box does, and there is nothing in it but bytes and
@@ -382,6 +383,30 @@ impl Record {
             // SAFETY: `kind_and_words` has counted room for these bytes behind the key. It stays
             // until `wide_mut` detaches them, or the record is dropped.
             unsafe { bytes.embed(start.add(key_end)) };
+        }
+    }
+
+    /// Moves the record itself, if that can free a page.
+    fn move_allocation(&mut self) {
+        let (old, layout) = (self.0.cast(), self.layout());
+        let is_cell = layout.size() <= cells::LARGEST;
+        // SAFETY: a record of this size is a cell.
+        if layout.size() > defrag::LARGEST || is_cell && !unsafe { cells::should_move(old, layout.size()) } {
+            return;
+        }
+        let new = allocate(layout);
+        if !is_cell {
+            defrag::fill_cache(layout.size());
+        }
+        // SAFETY: both allocations have this layout. Only embedded bytes point into the old one, and
+        // they get the address of their copy before it is freed.
+        unsafe {
+            new.copy_from_nonoverlapping(old, layout.size());
+            self.0 = new.cast();
+            if let Some(bytes) = self.wide_in_place().and_then(Wide::bytes_mut) {
+                bytes.follow_record(old, new);
+            }
+            free(old, layout);
         }
     }
 
@@ -571,7 +596,7 @@ impl Record {
         allocated(self.layout()) + value
     }
 
-    /// Changes the value and the expiry. Returns the old value of a wide record.
+    /// Changes the value and the expiry. Returns the old value of a wide record, unless it was overwritten.
     #[inline]
     pub(crate) fn replace(&mut self, content: Content<'_>, expiry: i64) -> Option<Value> {
         let old = self.head();
@@ -608,7 +633,13 @@ impl Record {
     fn replace_wide(&mut self, content: Content<'_>, is_short: bool, expiry: i64) -> Option<Value> {
         if !is_short && self.as_value().is_some() && matches!(self.value(), ValueRef::Str(_)) {
             self.set_expiry(expiry);
-            return Some(std::mem::replace(self.as_value()?, content.into_value()));
+            return match (self.as_value()?, content) {
+                (Value::Str(Str::Fixed(old)), Content::Bytes(new)) if old.len() == new.len() => {
+                    old.copy_from_slice(new);
+                    None
+                }
+                (old, content) => Some(std::mem::replace(old, content.into_value())),
+            };
         }
         let new = Self::new(self.key(), content, expiry, self.used());
         std::mem::replace(self, new).into_long_value()
@@ -691,6 +722,15 @@ impl fmt::Debug for Record {
     }
 }
 
+impl Defrag for Record {
+    fn defrag(&mut self, part: usize) -> bool {
+        if part == 0 {
+            self.move_allocation();
+        }
+        self.wide_in_place().is_some_and(|value| value.defrag(part))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -699,6 +739,7 @@ mod tests {
     fn content(kind: u8, len: u8, bytes: &[u8]) -> Content<'_> {
         match kind % 10 {
             0 => Content::Int((i64::from(len) - 100) << (len % 57)),
+            2 if len > 128 => Content::Bytes(if len > 192 { &[1; 300] } else { &[2; 300] }),
             1 | 2 => Content::Bytes(&bytes[..usize::from(len).min(bytes.len())]),
             3 => Content::Value(Value::Str(Str::Fixed(bytes.repeat(3).into()))),
             4 => Content::Value(Value::Str(Str::Grown(bytes[usize::from(len)..].into()))),
@@ -733,6 +774,7 @@ mod tests {
                     }
                     2 => record = record.clone(),
                     3 => record.compact(),
+                    4 => assert!(!record.defrag(0)),
                     _ => {
                         expiry = when.unwrap_or(NEVER);
                         value = content(what / 8, len, &bytes).into_value();
