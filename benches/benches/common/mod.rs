@@ -1,4 +1,4 @@
-//! The settings with which all benchmarks together take less than five minutes.
+//! The settings with which all benchmarks together take about five minutes.
 
 use std::time::Duration;
 
