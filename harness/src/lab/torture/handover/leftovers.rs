@@ -45,8 +45,23 @@ pub(super) fn no_job_is_open(cluster: &Cluster) -> io::Result<()> {
         Ok(true)
     };
     wait_for("every job has ended, and its records are forgotten", || {
-        Ok(cluster.all(has_no_record)? && cluster.all(has_no_job)?)
+        cluster.all(has_no_job)?;
+        cluster.live().try_for_each(save_for_records)?;
+        cluster.all(has_no_record)
     })
+}
+
+/// Begins the snapshot for which the closed records of a source or a target may wait some minutes.
+fn save_for_records(node: &Node) -> io::Result<()> {
+    let conf = std::fs::read_to_string(node.dir.join("nodes.conf"))?;
+    if conf.contains("source/") || conf.contains("target/") {
+        let info = node.ask("INFO cluster")?.text().unwrap_or_default();
+        if info.contains("handover_files:snapshot") && info.contains("handover_open_records:0") {
+            // A node that is saving refuses.
+            node.connect()?.call(&["BGSAVE"])?;
+        }
+    }
+    Ok(())
 }
 
 /// Waits until each node has only keys of the slots of its shard, and each replica has the keys of its
