@@ -163,7 +163,7 @@ fn benches(c: &mut Criterion) {
             group.throughput(Throughput::Bytes((row.keys.concat().len() / row.keys.len()) as u64));
             measure(&mut group, "hash", row, |k| u16::from(key_slot(k)).into());
             measure(&mut group, "route", row, |k| (route(&table, k) == Route::Serve).into());
-            measure(&mut group, "bytewise", row, |k| baseline.slot(k).into());
+            measure(&mut group, "redis", row, |k| baseline.slot(k).into());
             measure(&mut group, "model", row, |k| (route_in_model(&state, k) == Route::Serve).into());
         }
         group.finish();

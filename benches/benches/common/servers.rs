@@ -1,4 +1,6 @@
 //! The servers between which keys move, and the sizes of the moves.
+//!
+//! The names are short, because a violin plot cuts off a label of more than 21 characters.
 
 use criterion::measurement::WallTime;
 use criterion::{AxisScale, BenchmarkGroup, Criterion, PlotConfiguration, SamplingMode, Throughput};
@@ -8,7 +10,7 @@ use slotproof::lab::cluster::Program;
 /// the search path.
 pub(crate) fn installed() -> Vec<(&'static str, Program)> {
     let own = Program::Slotproof(std::env::current_exe().expect("a bench has a path"), vec!["node".into()]);
-    let mut all = vec![("slotproof", own)];
+    let mut all = vec![("ours", own)];
     for (name, variable) in [("redis", "SLOTPROOF_REDIS8"), ("valkey", "SLOTPROOF_VALKEY")] {
         let path = std::env::var_os(variable).unwrap_or_else(|| format!("{name}-server").into());
         match std::process::Command::new(&path).arg("--version").output() {
@@ -40,7 +42,7 @@ impl Load {
     }
 }
 
-/// Runs two groups: `name` with these numbers of keys of 64 bytes, and `name_size` with 100 keys of several
+/// Runs two groups: `name` with these numbers of keys of 64 bytes, and `name_kb` with 100 keys of several
 /// sizes. `measure` is told whether it is the first group.
 pub(crate) fn groups(
     c: &mut Criterion,
@@ -49,9 +51,9 @@ pub(crate) fn groups(
     mut measure: impl FnMut(&mut BenchmarkGroup<'_, WallTime>, Load, bool),
 ) {
     let by_count = counts.map(|keys| Load { keys, bytes: 64, parameter: keys });
-    let by_size = [256, 4096, 65_536].map(|bytes| Load { keys: 100, bytes, parameter: bytes });
+    let by_size = [1, 8, 64].map(|kib| Load { keys: 100, bytes: kib << 10, parameter: kib });
     for (loads, is_first) in [(by_count, true), (by_size, false)] {
-        let mut group = c.benchmark_group(if is_first { name.to_owned() } else { format!("{name}_size") });
+        let mut group = c.benchmark_group(if is_first { name.to_owned() } else { format!("{name}_kb") });
         group.plot_config(PlotConfiguration::default().summary_scale(AxisScale::Logarithmic));
         // A round takes much longer to prepare than it measures.
         group.sampling_mode(SamplingMode::Flat);
