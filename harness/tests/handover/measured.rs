@@ -38,7 +38,7 @@ fn bench_measures_the_hand_over() -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "needs Valkey 9.1 and Redis 8.8"]
+#[ignore = "long: 30 s, needs Valkey 9.1 and Redis 8.8"]
 fn bench_compares_the_hand_over_with_both_atomic_migrations() -> io::Result<()> {
     let paths = [valkey(), redis_8()].map(|program| match program {
         Program::Compatible(path) => path.to_string_lossy().into_owned(),

@@ -54,6 +54,7 @@ const SOURCES: &[(&str, &str)] = &[
     ("migrate", include_str!("../migrate.rs")),
     ("shard/confirmation", include_str!("../shard/confirmation.rs")),
     ("shard/waking", include_str!("../shard/waking.rs")),
+    ("shard/lineage", include_str!("../shard/lineage.rs")),
     ("shard/sync", include_str!("../shard/sync.rs")),
     ("shard/files", include_str!("../shard/files.rs")),
     ("route", include_str!("../route.rs")),

@@ -135,6 +135,9 @@ pub struct Report {
     pub contestants: Vec<Measured>,
 }
 
+/// The figures of one server, for each setting.
+type Rounds = [(Setting, Vec<Figures>); Setting::ALL.len()];
+
 /// Measures all contestants in turn. `told` receives a line before each measurement.
 ///
 /// # Errors
@@ -157,7 +160,7 @@ pub fn compare(contestants: Vec<Contestant>, plan: &Plan, mut told: impl FnMut(&
             }
         }
     }
-    let measured = |(contestant, (atomic, all)): (Contestant, (Atomic, [(Setting, Vec<Figures>); 5]))| {
+    let measured = |(contestant, (atomic, all)): (Contestant, (Atomic, Rounds))| {
         let settings =
             all.map(|(setting, rounds)| Series { setting, median: Figures::median(&rounds), rounds });
         let [plain, replicated, ..] = settings.clone();
