@@ -200,7 +200,7 @@ def saving(programs: Programs) -> Blocks:
 
 
 def hand_over(programs: Programs) -> Blocks:
-    servers = bench(programs, "--atomic", "--rounds", 5, "--keys", 300_000, "--slots", 1000)["contestants"]
+    servers = bench(programs, "--atomic", "--rounds", 3, "--keys", 300_000, "--slots", 1000)["contestants"]
     rows = []
     settings = [
         "without replicas or files",
