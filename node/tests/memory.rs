@@ -22,6 +22,23 @@ fn memory_returns_to_the_system_after_scattered_deletions_and_a_flush() {
     }
 }
 
+/// The allocator does not split a gap that is only 16 bytes too large.
+#[test]
+#[ignore = "slow"]
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+fn memory_returns_although_some_gaps_are_a_little_larger_than_the_values() {
+    let server = TestServer::start(&[]);
+    let mut client = server.client();
+    let fill = b"for n = 100000, 199999 do local is_odd = n < 102000 and n % 2 > 0 \
+        redis.call('SET', '{a}' .. n, string.rep('v', is_odd and 216 or 200)) end return 1";
+    let thin = b"for n = 100000, 199999 do if n % (n < 102000 and 2 or 12) > 0 then \
+        redis.call('DEL', '{a}' .. n) end end return 1";
+    assert_eq!(client.run_args(&[b"EVAL", fill, b"0"]), ":1");
+    let (used, resident) = (info(&mut client, "used_memory"), info(&mut client, "used_memory_rss"));
+    assert_eq!(client.run_args(&[b"EVAL", thin, b"0"]), ":1");
+    wait_for("the system has the memory", || info(&mut client, "used_memory_rss") < resident - used / 2);
+}
+
 #[test]
 fn idle_connections_keep_no_large_buffers() {
     const CLIENTS: usize = 40;

@@ -153,7 +153,9 @@ impl Snapshot {
         let mut to = lock(&self.to);
         let start = Position { slot, place: 0, bytes: 0 };
         let mut at = self.current.filter(|current| current.slot == slot).unwrap_or(start);
-        while let Some(record) = map.record_mut(at.place as u32) {
+        loop {
+            map.prefetch_from(at.place);
+            let Some(record) = map.record_mut(at.place as u32) else { break };
             if to.is_cut() {
                 return false;
             }

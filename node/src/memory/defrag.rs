@@ -34,30 +34,36 @@ impl<T: Defrag> Defrag for Option<T> {
     }
 }
 
-/// Fills the allocator's cache for a size. Otherwise the place that is freed next would go there, and
-/// the next copy would take it.
-pub(crate) fn fill_cache(size: usize) {
+/// Runs `allocate`, which takes `size` bytes, past the allocator's cache for that size. The cache is full
+/// afterwards. Otherwise the place that is freed next would go there, and the next copy would take it.
+pub(crate) fn in_gap<T>(size: usize, allocate: impl FnOnce() -> T) -> T {
     const LARGEST_CACHED: usize = 1032;
-    /// glibc 2.36 keeps 7 places of each size. With more, small values end up closer together.
+    /// glibc 2.36 keeps this number of places of each size.
+    const CACHED: usize = 7;
+    /// This also fills a larger cache, and small values end up closer together.
     const PLACES: usize = 16;
-    if size <= LARGEST_CACHED {
-        black_box([(); PLACES].map(|()| Vec::<u8>::with_capacity(size)));
+    if size > LARGEST_CACHED {
+        return allocate();
     }
+    // New places cannot always refill the cache: a gap that is too small to split has another size.
+    let place = |()| Vec::<u8>::with_capacity(size);
+    let cached = black_box([(); CACHED].map(place));
+    let new = black_box(allocate());
+    drop(cached);
+    black_box([(); PLACES].map(place));
+    new
 }
 
 /// Replaces the owner of one allocation of `size` bytes by a copy.
 pub(crate) fn with<T>(owner: &mut T, size: usize, copy: impl FnOnce(&mut T) -> T) {
     if (1..=LARGEST).contains(&size) {
-        let new = copy(owner);
-        fill_cache(size);
-        *owner = new;
+        *owner = in_gap(size, || copy(owner));
     }
 }
 
 /// Moves a box, but not what its content refers to. The following functions are shallow too.
 pub(crate) fn boxed<T>(owner: &mut Box<T>) {
-    let mut new = Box::<T>::new_uninit();
-    fill_cache(size_of::<T>());
+    let mut new = in_gap(size_of::<T>(), Box::<T>::new_uninit);
     // SAFETY: the content moves to the new box, and the old one is freed without dropping it. Nothing
     // can panic while both have it.
     unsafe {

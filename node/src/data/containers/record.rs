@@ -394,10 +394,7 @@ impl Record {
         if layout.size() > defrag::LARGEST || is_cell && !unsafe { cells::should_move(old, layout.size()) } {
             return;
         }
-        let new = allocate(layout);
-        if !is_cell {
-            defrag::fill_cache(layout.size());
-        }
+        let new = if is_cell { allocate(layout) } else { defrag::in_gap(layout.size(), || allocate(layout)) };
         // SAFETY: both allocations have this layout. Only embedded bytes point into the old one, and
         // they get the address of their copy before it is freed.
         unsafe {
@@ -522,6 +519,12 @@ impl Record {
         let start = self.0.as_ptr().cast::<u8>();
         prefetch(start);
         prefetch(start.wrapping_add(47));
+    }
+
+    /// Like [`Self::prefetch`], and also for the lines of a short value.
+    pub(crate) fn prefetch_with_value(&self) {
+        let start = self.0.as_ptr().cast::<u8>();
+        [0, 64, 112].into_iter().for_each(|at| prefetch(start.wrapping_add(at)));
     }
 
     #[inline]

@@ -22,6 +22,8 @@ const NONE: u32 = u32::MAX;
 /// A slot with at most this number of keys has no index. With this number the map takes two cache
 /// lines.
 const FEW: usize = 88;
+/// A walk prefetches the record that comes this many places later.
+const AHEAD: usize = 8;
 
 /// The keys and values of one slot.
 #[derive(Debug)]
@@ -140,6 +142,13 @@ impl SlotMap {
         self.records.get_mut(at as usize)
     }
 
+    /// Lets the processor load what a walk from the place `at` needs soon. The records of a slot are
+    /// scattered, so it would wait for each.
+    pub(crate) fn prefetch_from(&self, at: usize) {
+        let first = if at == 0 { 0 } else { at + AHEAD };
+        self.records.iter().take(at + AHEAD + 1).skip(first).for_each(Record::prefetch_with_value);
+    }
+
     /// Visits `count` keys in the order of their hashes, and a few more if hashes are alike. `from`
     /// is the upper half of the first hash. Returns the value of `from` for the next call, or
     /// `None` at the end.
@@ -215,6 +224,7 @@ impl SlotMap {
     /// Removes any record of a map that is being freed. No key can be found in it afterwards.
     pub(crate) fn dismantle(&mut self) -> Option<Record> {
         (self.many, self.expiring) = (None, None);
+        self.records.iter().nth_back(AHEAD).inspect(|later| later.prefetch_with_value());
         self.records.pop()
     }
 
