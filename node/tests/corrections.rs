@@ -61,6 +61,7 @@ const SCENARIOS: &[(&str, &str)] = &[
         "a BLPOP k inf -> -ERR timeout is out of range; a BLPOP k 1e30 -> -ERR timeout is out of range
          a XREADGROUP STREAMS s s s s > > > -> -ERR Unbalanced 'xreadgroup' list of streams: for each stream key an ID or '>' must be specified.
          a COMMAND GETKEYS ping -> -ERR The command has no key arguments; a COMMAND GETKEYS get -> -ERR Invalid number of arguments specified for command
+         a BITCOUNT none a -> -ERR *
          a BITCOUNT none a b -> -ERR value is not an integer or out of range; a BITPOS none 1 0 1 x -> -ERR syntax error",
     ),
     (

@@ -146,7 +146,7 @@ fn bitcount(call: &mut Call<'_>) {
         let (start, end, in_bits) = match args.len() {
             2 => (0, -1, false),
             // Valkey allows a start without an end.
-            3 if found.is_none() => return Ok(0),
+            3 if found.is_none() => return parse_i64(&args[2]).map(|_| 0).ok_or(text::NOT_INT),
             4 | 5 => {
                 let in_bits = unit(args, 4);
                 let start = parse_i64(&args[2]).ok_or(text::NOT_INT)?;
