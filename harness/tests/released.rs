@@ -4,7 +4,8 @@
 //! are of three masters and a replica: the nodes meet, move a slot with a key, change a directive, and
 //! lose a master. In the last step of `e9cefd9`'s trace `a`, nodes.conf can't be written. Those of
 //! `b8132e00` are of two masters, with and without a hand-over. In `upgrades/OLD-NEW`, two masters
-//! of one release meet, and are replaced in turn by those of a later one.
+//! of one release meet, and are replaced in turn by those of a later one. In `0.1.2`, `a` hands a slot
+//! over to `b`, whose replica `c` then replaces it. A unit test of the guarded move reads the journal there.
 
 #[path = "released/3b75ccbe.rs"]
 mod of_3b75ccbe;
@@ -82,6 +83,13 @@ fn traces_of_b8132e00_are_read_whole_and_differ_only_in_a_hand_over() {
 }
 
 #[test]
+fn traces_of_0_1_2_conform() {
+    let report = conform(&files("0.1.2/traces")).unwrap();
+    assert_eq!((report.traces, report.steps, report.frames, report.untraced), (3, 152, 73, 0));
+    assert!(report.violations.is_empty() && report.cut_off.is_empty(), "{report}");
+}
+
+#[test]
 fn traces_of_a_rolling_upgrade_conform() {
     // The numbers are the sums of what b8132e00 reports for each trace alone.
     for (run, frames) in [("e9cefd9-58f4022", 37), ("58f4022-b8132e00", 48)] {
@@ -140,7 +148,7 @@ fn a_difference_in_an_old_trace_names_the_release() {
 
 #[test]
 fn worlds_are_read_with_and_without_their_version() {
-    for (release, version) in [("e9cefd9", 1), ("58f4022", 2), ("b8132e00", 2)] {
+    for (release, version) in [("e9cefd9", 1), ("58f4022", 2), ("b8132e00", 2), ("0.1.2", 2)] {
         for file in files(&format!("{release}/worlds")) {
             let text = fs::read_to_string(&file).unwrap();
             for text in [format!("version = {version}\n{text}"), text] {
@@ -220,7 +228,7 @@ fn old_names_of_worlds_and_keys_are_found() {
 
 #[test]
 fn counterexamples_are_replayed() {
-    for file in [files("58f4022/counterexamples"), files("b8132e00/counterexamples")].concat() {
+    for file in ["58f4022", "b8132e00", "0.1.2"].map(|it| files(&format!("{it}/counterexamples"))).concat() {
         let (status, text) = run(&["replay", file.to_str().unwrap()]);
         assert!(status == 0 && text.contains("The model does the same"), "{}: {text}", file.display());
         assert_eq!(text.contains("replica_validity_factor = 0"), file.ends_with("liar-old-backup-L1.txt"));

@@ -1,13 +1,16 @@
 //! Opens the files in `released/`, which earlier releases have written, and files of later versions.
 //!
-//! Each folder has the name of the commit that wrote its files. They are never written again: a release
+//! Each folder has the name of the release that wrote its files. They are never written again: a release
 //! that changes a format adds a folder.
 
 mod b8132e00;
+#[path = "released/0.1.2.rs"]
+mod of_0_1_2;
 #[path = "released/3b75ccbe.rs"]
 mod of_3b75ccbe;
 
 use std::path::Path;
+use std::time::{Duration, SystemTime};
 
 use slotproof_model::wire::{PeerProgram, decode};
 use slotproof_model::{Body, Epoch, FileReport, Flags, Heartbeat, Progress};
@@ -17,7 +20,7 @@ use slotproof_node::rdb::{Item, RdbFile, RdbReader};
 use slotproof_node::replication::{Origin, Start};
 
 use crate::support::folder::Folder;
-use crate::support::{TestClient, TestServer, field, play, wait_for};
+use crate::support::{TestClient, TestServer, field, free_port, play, slotproof, wait_for};
 
 /// Options for a node with the cluster files of 58f4022. It asks nothing at the address in them.
 pub(crate) const OWN_BUS: &str = "--cluster-enabled yes --cluster-announce-ip 127.0.0.1 --cluster-announce-port 7001 \
@@ -47,6 +50,31 @@ const KEYS: [(&str, &str, &str); 10] = [
 
 fn released(name: &str) -> Vec<u8> {
     std::fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(name)).expect(name)
+}
+
+/// Gives a file the time that `dump.rdb.own` names. Git does not store it.
+fn set_time(folder: &Folder, name: &str, time: &str) {
+    let nanos = Duration::from_nanos(time.replace('.', "").parse().expect("a number"));
+    let file = std::fs::File::open(folder.path(name)).expect(name);
+    file.set_modified(SystemTime::UNIX_EPOCH + nanos).expect("a new time");
+}
+
+/// Starts the two masters in the folder `import` of a release on new ports, with these data files.
+fn start_source_and_target(release: &str, folders: &[Folder; 2]) -> [TestServer; 2] {
+    let ports = [(); 2].map(|()| (free_port(), free_port()));
+    [(0, "source"), (1, "target")].map(|(n, name)| {
+        let mut file =
+            String::from_utf8(released(&format!("{release}/import/{name}/nodes.conf"))).expect("a text");
+        for (old, (port, bus)) in (7001..).zip(ports) {
+            file = file.replace(&format!(":{old}@1{old}"), &format!(":{port}@{bus}"));
+        }
+        folders[n].write("nodes.conf", file);
+        let (port, bus) = ports[n];
+        let mut command = slotproof();
+        command.args(["--dir", folders[n].name(), "--bind", "127.0.0.1", "--cluster-enabled", "yes"]);
+        command.args(["--port", &port.to_string(), "--cluster-port", &bus.to_string()]);
+        TestServer::spawn(command, port)
+    })
 }
 
 fn with_files(names: &[&str]) -> Folder {

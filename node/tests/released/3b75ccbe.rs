@@ -10,15 +10,14 @@
 //! | `successor.conf` | a master restarts after its replica has taken all its slots but one |
 
 use std::fs;
-use std::time::{Duration, SystemTime};
 
 use slotproof_model::migration::{Call, JobName, Notice};
 use slotproof_model::wire::decode;
 use slotproof_node::persistence::aof::AofReader;
 
-use super::{OWN_BUS, lasting, nodes};
+use super::{OWN_BUS, lasting, nodes, set_time, start_source_and_target};
 use crate::support::folder::Folder;
-use crate::support::{TestServer, field, free_port, play, slotproof, wait_for};
+use crate::support::{TestServer, field, play, wait_for};
 
 const BASE: &str = "appendonlydir/appendonly.aof.1.base.rdb";
 const INCREMENTAL: &str = "appendonlydir/appendonly.aof.1.incr.aof";
@@ -77,10 +76,7 @@ fn the_origin_of_each_snapshot_is_read() {
         let start = format!("{origin} {} ", folder.read("dump.rdb").len());
         let register = text(&format!("{origin}/dump.rdb.own"));
         let time = register.lines().find_map(|line| line.strip_prefix(&start)).expect("its line");
-        // Git does not store the time of a file.
-        let nanos = Duration::from_nanos(time.replace('.', "").parse().expect("a number"));
-        let snapshot = fs::File::open(folder.path("dump.rdb")).expect("the snapshot");
-        snapshot.set_modified(SystemTime::UNIX_EPOCH + nanos).expect("a new time");
+        set_time(&folder, "dump.rdb", time);
 
         // A node writes the register again at its start, and keeps a file of unknown origin.
         let server = folder.start("--cluster-enabled yes");
@@ -97,19 +93,7 @@ fn the_origin_of_each_snapshot_is_read() {
 #[ignore = "slow"]
 fn a_target_finishes_the_import_with_the_writes_of_its_journal() {
     let folders = [Folder::empty(), files_of("import/target", &["dump.rdb", JOURNAL])];
-    let ports = [(); 2].map(|()| (free_port(), free_port()));
-    let [_source, target] = [(0, "source"), (1, "target")].map(|(n, name)| {
-        let mut file = text(&format!("import/{name}/nodes.conf"));
-        for (old, (port, bus)) in (7001..).zip(ports) {
-            file = file.replace(&format!(":{old}@1{old}"), &format!(":{port}@{bus}"));
-        }
-        folders[n].write("nodes.conf", file);
-        let (port, bus) = ports[n];
-        let mut command = slotproof();
-        command.args(["--dir", folders[n].name(), "--bind", "127.0.0.1", "--cluster-enabled", "yes"]);
-        command.args(["--port", &port.to_string(), "--cluster-port", &bus.to_string()]);
-        TestServer::spawn(command, port)
-    });
+    let [_source, target] = start_source_and_target("3b75ccbe", &folders);
     let mut client = target.client();
     wait_for("the hand-over is settled", || field(&mut client, "INFO cluster", "handover_records") == "0");
     wait_for("the cluster is up", || field(&mut client, "CLUSTER INFO", "cluster_state") == "ok");
@@ -125,6 +109,19 @@ HGETALL {a}hash -> ["f", "v", "g", "2"]
 "#,
     );
     wait_for("the journal is removed", || !folders[1].path(JOURNAL).exists());
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_target_keeps_a_damaged_journal_and_starts_with_its_snapshot() {
+    let folders = [Folder::empty(), files_of("import/target", &["dump.rdb", JOURNAL])];
+    let mut journal = folders[1].read(JOURNAL);
+    journal[40] ^= 1;
+    folders[1].write(JOURNAL, &journal);
+    let [_source, target] = start_source_and_target("3b75ccbe", &folders);
+    let mut client = target.client();
+    wait_for("the slot is served", || client.run("MGET {a}untouched {a}new") == r#"["v", (nil)]"#);
+    assert_eq!(folders[1].read("dump.rdb.journal.kept-1"), journal);
 }
 
 #[test]

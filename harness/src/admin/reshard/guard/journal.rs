@@ -131,6 +131,21 @@ mod tests {
         [0, 300].into_iter().try_for_each(opens_only_whole)
     }
 
+    /// A reshard of Valkey 9.1 has left this file. It was killed while the replica of the target was paused.
+    #[test]
+    fn the_released_journal_of_another_database_opens() -> io::Result<()> {
+        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/0.1.2");
+        let journal = Journal::load(&folder.join("database-3.journal"))?;
+        assert_eq!(
+            (journal.database, journal.slot, journal.shard.len(), journal.history.len()),
+            (3, 15495, 2, 40)
+        );
+        let [entry] = &journal.entries[..] else { panic!("{journal:?}") };
+        assert_eq!((&entry.key[..], &entry.payload[..7]), (&b"{a}text"[..], &b"\0\x05hello"[..]));
+        assert_eq!((journal.end, entry.expires_at_ms), (Some(294), Some(4_102_444_800_004)));
+        Ok(())
+    }
+
     fn opens_only_whole(database: u32) -> io::Result<()> {
         let dir = tempfile::tempdir()?;
         let entries =
