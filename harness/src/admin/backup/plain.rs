@@ -8,6 +8,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::io::{self, Read};
 use std::path::Path;
 
+use slotproof_model::migration::JobName;
 use slotproof_model::{SLOTS, Slot, SlotSet};
 
 use super::file;
@@ -41,6 +42,7 @@ pub(super) fn find(path: &Path) -> io::Result<Vec<Shard>> {
     }
     let shard = |file: &Path| {
         let about = file.metadata().map_err(|e| at(file, e))?;
+        require_no_journal(file)?;
         let name = file
             .strip_prefix(manifest::directory_of(path))
             .unwrap_or(file)
@@ -57,6 +59,23 @@ pub(super) fn find(path: &Path) -> io::Result<Vec<Shard>> {
         })
     };
     files.iter().map(|file| shard(file)).collect()
+}
+
+/// Fails if a Slotproof node has left the journal of an import in the folder of a dump.
+fn require_no_journal(dump: &Path) -> io::Result<()> {
+    let is_journal = |name: &str| {
+        let job = name.trim_end_matches(".gz").rsplit_once(".import-");
+        job.is_some_and(|(_, job)| JobName::parse(job.as_bytes()).is_some())
+    };
+    let mut beside = std::fs::read_dir(dump.with_file_name(".")).into_iter().flatten().flatten();
+    match beside.find(|it| is_journal(&it.file_name().to_string_lossy())) {
+        Some(journal) => Err(at(
+            &dump.with_file_name(journal.file_name()),
+            "it has keys of a hand-over that the dump may lack. Send SAVE to its node, and copy the dump \
+             again. To restore without these keys, move this file away",
+        )),
+        None => Ok(()),
+    }
 }
 
 /// Whether a file has the name or the first bytes of a dump. A damaged one must not be passed over.
