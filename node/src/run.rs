@@ -194,8 +194,8 @@ async fn run_server(
         });
         let mut say_ready = || ready.take().map_or((), |say| say());
         load_at_start(&shared).await?;
+        load_journals(&shared).await?;
         if let Some(inquiry) = inquiry {
-            load_journals(&shared).await?;
             inquiry.wait(&shared, &mut say_ready).await?;
         }
         shared.borrow_mut().server().with_cluster(|cluster, server| cluster.loaded(server)).transpose()?;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use slotproof_model::migration::{Call, Handover, JobInput, JobName, Outcome};
+use slotproof_model::migration::{Call, Handover, JobInput, JobName, Outcome, Role};
 use slotproof_model::{Link, Message, NodeId, Peer, To, wire};
 
 use super::bus::clocks::Millis;
@@ -132,7 +132,7 @@ impl Cluster {
     }
 
     /// Whether the records begin a snapshot. They do if that costs about as much as their moves, or if they
-    /// could get in the way of a later job.
+    /// could get in the way of a later move.
     fn is_snapshot_due(&self, server: &Server<'_>) -> bool {
         /// A snapshot is cheap if it has at most this number of keys for each moved one, and a few more.
         const KEYS_FOR_MOVED: usize = 4;
@@ -149,6 +149,28 @@ impl Cluster {
             || closed.len() >= MOST_IDLE
             || closed.values().any(|(_, since)| self.now() - since >= IDLE_MS)
             || !terms().all(|it| is_as_named(&it.source) && is_as_named(&it.target))
+            || self.core.handovers().iter().any(|it| self.returns_key_by_key(it))
+    }
+
+    /// Whether a slot that has left by this record comes back without a hand-over. A start could not tell
+    /// its old keys in the snapshot from the returned ones.
+    fn returns_key_by_key(&self, left: &Handover) -> bool {
+        let (Some(Role::Source), Some(Outcome::Moved(at)), false) =
+            (left.side(), left.outcome(), left.is_open())
+        else {
+            return false;
+        };
+        let master = self.core.myself().master.unwrap_or(self.core.myself().id);
+        let is_later = |it: &&Handover| match it.outcome() {
+            Some(Outcome::Moved(epoch)) => epoch > at,
+            outcome => outcome.is_none(),
+        };
+        let later = Vec::from_iter(self.core.handovers().iter().filter(is_later));
+        left.terms().slots.iter().any(|slot| {
+            self.core.importing().contains_key(&slot)
+                || self.core.owner(slot).is_some_and(|it| it.id == master && it.config_epoch > at)
+                    && !later.iter().any(|it| it.terms().slots.contains(slot))
+        })
     }
 
     /// Returns the records that a start from the data files would not need. Each has a barrier of its

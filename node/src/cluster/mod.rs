@@ -124,6 +124,8 @@ pub(crate) fn start(
     }
     let inquiry = Inquiry::new(cluster.core.saved(), cluster.config.rules, cluster.trace.clone());
     server.control.saves.journals.recorded = cluster.core.journalled_imports();
+    server.control.saves.journals.has_cluster =
+        cluster.core.peers().len() > 1 || !cluster.core.handovers().is_empty();
     server.control.cluster = Some(Box::new(Hook {
         node: Rc::new(RefCell::new(cluster)),
         listeners,

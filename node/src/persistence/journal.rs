@@ -36,6 +36,8 @@ const UNFINISHED: &str = ".part";
 pub(crate) struct Journals {
     /// The imports whose journals this start may load.
     pub(crate) recorded: Vec<(JobName, SlotSet)>,
+    /// Whether this start has a nodes.conf with a peer or a record.
+    pub(crate) has_cluster: bool,
     files: BTreeMap<JobName, PathBuf>,
     /// Those that are being written.
     pub(crate) open: BTreeMap<JobName, Journal>,
@@ -44,15 +46,9 @@ pub(crate) struct Journals {
 impl Journals {
     /// Finds the journals of earlier processes, and removes the unfinished ones.
     fn find(&mut self, config: &Config) {
-        let (directory, prefix) = place(config);
-        for entry in std::fs::read_dir(&directory).into_iter().flatten().flatten() {
-            let name = entry.file_name().into_string().unwrap_or_default();
-            let job =
-                |suffix: &str| JobName::parse(name.strip_prefix(&prefix)?.strip_suffix(suffix)?.as_bytes());
-            self.files.extend(job("").map(|job| (job, entry.path())));
-            if job(UNFINISHED).is_some() {
-                let _ = disk::remove_file(entry.path());
-            }
+        self.files.extend(files_with(config, ""));
+        for (_, path) in files_with(config, UNFINISHED) {
+            let _ = disk::remove_file(path);
         }
     }
 
@@ -195,6 +191,14 @@ fn remove(path: &Path) {
 /// Returns the directory of the journals, and the start of their names.
 fn place(config: &Config) -> (PathBuf, String) {
     (std::env::current_dir().unwrap_or_default(), format!("{}.import-", config.text(key::DBFILENAME)))
+}
+
+/// Returns the files of journals whose names have this end.
+fn files_with(config: &Config, end: &str) -> Vec<(JobName, PathBuf)> {
+    let (directory, prefix) = place(config);
+    let job = |name: &str| JobName::parse(name.strip_prefix(&prefix)?.strip_suffix(end)?.as_bytes());
+    let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
+    entries.filter_map(|entry| Some((job(entry.file_name().to_str()?)?, entry.path()))).collect()
 }
 
 fn path_of(job: JobName, config: &Config, end: &str) -> PathBuf {

@@ -4,7 +4,8 @@ use std::path::PathBuf;
 
 use super::crashes::{has_proposed, repeat_until_proposed};
 use super::stage::{A, KEYS, Node, Relay, content, fill, pair, replicas_of};
-use crate::support::{field, wait_for};
+use crate::support::folder::Folder;
+use crate::support::{field, info, play, wait_for};
 
 /// Most of these give another result when they run twice.
 const WRITES: [&str; 13] = [
@@ -245,6 +246,44 @@ fn a_node_does_not_start_with_a_damaged_journal() {
     std::fs::write(&journal, whole).unwrap();
     restart(&mut target);
     assert_eq!(content(&target), before);
+}
+
+#[test]
+fn a_start_without_nodes_conf_keeps_the_journal() {
+    let (source, mut target) = large_shards(300);
+    hand_over(&source, &target);
+    target.kill();
+    let journal = journals(&target).remove(0);
+    let (name, bytes) = (journal.file_name().unwrap().to_str().unwrap(), std::fs::read(&journal).unwrap());
+    for options in ["", "--cluster-enabled yes"] {
+        let folder = Folder::empty();
+        folder.write(name, &bytes);
+        for _ in 0..2 {
+            let server = folder.start(options);
+            play(&server, "SAVE -> +OK");
+            assert_eq!(info(&mut server.client(), "kept_files_bytes"), bytes.len());
+            assert_eq!([&folder.read(name), &folder.read("dump.rdb.journal.kept-1")], [&bytes; 2]);
+        }
+    }
+}
+
+#[test]
+fn a_slot_that_returns_key_by_key_begins_the_snapshot() {
+    for is_closed in [false, true] {
+        let (mut source, target) = large_shards(300);
+        source.ok("SAVE");
+        hand_over(&source, &target);
+        target.ok("FLUSHALL");
+        source.ok(&format!("CLUSTER SETSLOT {A} IMPORTING {}", target.id));
+        if is_closed {
+            [&source, &target]
+                .iter()
+                .for_each(|node| node.ok(&format!("CLUSTER SETSLOT {A} NODE {}", source.id)));
+        }
+        source.shows("INFO cluster", "handover_records:0");
+        restart(&mut source);
+        assert_eq!(source.run(&format!("CLUSTER COUNTKEYSINSLOT {A}")), ":0");
+    }
 }
 
 #[test]

@@ -7,9 +7,9 @@ use slotproof_model::migration::JobName;
 use slotproof_model::shard::{Event, journal};
 use slotproof_model::{Progress, SlotSet};
 
-use super::{VERSION, end_line, first_line, last_line};
+use super::{VERSION, end_line, files_with, first_line, last_line};
 use crate::config::key;
-use crate::engine::{Place, Shared};
+use crate::engine::{Control, Place, Shared};
 use crate::persistence::aof::AofReader;
 use crate::persistence::{FileReader, version};
 use crate::rdb::crc64;
@@ -22,6 +22,10 @@ pub(crate) async fn load_journals(shared: &Shared) -> Result<(), String> {
         let mut engine = shared.borrow_mut();
         let origin = engine.server().own_data(false).origin;
         let control = &mut engine.control;
+        if !control.saves.journals.has_cluster {
+            keep_orphaned_journals(control);
+            return Ok(());
+        }
         control.saves.journals.find(&control.config);
         if control.config.yes(key::APPENDONLY) {
             return Ok(());
@@ -61,6 +65,19 @@ pub(crate) async fn load_journals(shared: &Shared) -> Result<(), String> {
         }
     }
     Ok(())
+}
+
+/// Keeps the journals that a server finds without its cluster. Only the records in nodes.conf say whether
+/// and in which order they belong to the data. Their names stay, so that a start with that file loads them.
+fn keep_orphaned_journals(control: &mut Control) {
+    for (_, path) in files_with(&control.config, "") {
+        control.log.warning(&format!(
+            "{} has keys of a hand-over that the snapshot may lack. I do not load it, because I start \
+             without the nodes.conf of that cluster",
+            path.display()
+        ));
+        control.keep_journal(&path);
+    }
 }
 
 fn version_of(path: &Path) -> Result<u64, String> {
