@@ -239,9 +239,12 @@ fn grow_balance_and_shrink(kinds: &Kinds) -> io::Result<()> {
     // With a weight of 0 the node loses all slots.
     let drain = ["rebalance", entry, "--cluster-threshold", "1", "--cluster-weight", &format!("{new}=0")];
     let (before, out) = (owned(new)?, operate(&drain, "")?);
-    // Under the rules of Redis 7.0, a world with a crash can reach its bound. Such a plan permits nothing.
-    if kinds.iter().any(|kind| matches!(kind, Program::Redis))
-        && out.stdout.contains("UNKNOWN against one crash")
+    // Under the rules of Redis 7.0, a world with a crash can reach its bound. Such a plan permits only a guarded
+    // move, which needs Redis on both sides.
+    let is_redis = |kind: &Program| matches!(kind, Program::Redis);
+    if kinds.iter().any(is_redis)
+        && !kinds.iter().all(is_redis)
+        && out.stdout.lines().any(|line| line.contains("crashes") && line.contains(": cut off after "))
     {
         assert_eq!((out.status.code(), owned(new)?), (Some(1), before), "{}", out.text());
         done(&[&drain[..], &["--accept-crashes"]].concat())?;
