@@ -95,7 +95,7 @@ fn missed(schedules: u8) -> (Vec<String>, usize) {
 fn schedules_find_the_seeded_faults_of_the_hand_over() {
     assert_eq!(
         [2, 8, 64].map(missed).map(|(names, all)| (all - names.len(), all)),
-        [(11, 17), (15, 17), (17, 17)]
+        [(12, 18), (16, 18), (18, 18)]
     );
 }
 
