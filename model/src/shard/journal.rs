@@ -7,7 +7,7 @@
 
 use super::lineage::{Lineage, Stream};
 use super::origin::{Origin, progress};
-use crate::migration::{JobName, Notice, Outcome, Role};
+use crate::migration::{Handover, JobName, Notice, Outcome, Role};
 use crate::state::NodeState;
 use crate::types::files::Progress;
 use crate::types::slot::SlotSet;
@@ -22,6 +22,57 @@ impl NodeState {
             _ => (it.is_open(), u64::MAX),
         });
         records.iter().map(|it| (it.terms().job, it.terms().slots.clone())).collect()
+    }
+
+    /// Returns what a start with this state knows of the journals that it finds.
+    pub fn known_journals(&self) -> Known {
+        let jobs = self.handovers().iter().map(|it| it.terms().job).collect();
+        Known { jobs, has_peers: self.peers().len() > 1 }
+    }
+
+    /// Whether a running node still needs the journal of a job, unless a snapshot [replaces](is_replaced) it.
+    pub fn needs_journal(&self, job: &JobName) -> bool {
+        self.job(job).is_some() || self.handovers().iter().any(|it| it.terms().job == *job)
+    }
+
+    /// Whether a slot that has left by a hand-over comes back without one. The node then needs a snapshot
+    /// at once, because a start could not tell the old keys in its files from the returned ones.
+    pub fn has_returning_slot(&self) -> bool {
+        self.handovers().iter().any(|it| self.returns_key_by_key(it))
+    }
+
+    fn returns_key_by_key(&self, left: &Handover) -> bool {
+        let (Some(Role::Source), Some(Outcome::Moved(at)), false) =
+            (left.side(), left.outcome(), left.is_open())
+        else {
+            return false;
+        };
+        let master = self.myself().master.unwrap_or(self.myself().id);
+        let is_later = |it: &&Handover| match it.outcome() {
+            Some(Outcome::Moved(epoch)) => epoch > at,
+            outcome => outcome.is_none(),
+        };
+        let later = Vec::from_iter(self.handovers().iter().filter(is_later));
+        left.terms().slots.iter().any(|slot| {
+            self.importing().contains_key(&slot)
+                || self.owner(slot).is_some_and(|it| it.id == master && it.config_epoch > at)
+                    && !later.iter().any(|it| it.terms().slots.contains(slot))
+        })
+    }
+}
+
+/// What a start knows of journals from its nodes.conf. The default is that of a server without one.
+#[derive(Clone, Debug, Default)]
+pub struct Known {
+    jobs: Vec<JobName>,
+    has_peers: bool,
+}
+
+impl Known {
+    /// Whether the start may load and remove journals. Without its cluster it leaves them in place, for a
+    /// start that has the records.
+    pub fn has_cluster(&self) -> bool {
+        self.has_peers || !self.jobs.is_empty()
     }
 }
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use slotproof_model::migration::{Call, Handover, JobInput, JobName, Outcome, Role};
+use slotproof_model::migration::{Call, Handover, JobInput, JobName, Outcome};
 use slotproof_model::{Link, Message, NodeId, Peer, To, wire};
 
 use super::bus::clocks::Millis;
@@ -100,8 +100,7 @@ impl Cluster {
         if self.core.handovers().iter().any(|record| record.is_open() || record.outcome().is_none()) {
             self.job_input(server, JobInput::Repeat);
         }
-        let has_record = |job: &JobName| self.core.handovers().iter().any(|it| it.terms().job == *job);
-        server.control.saves.journals.retain(|job| self.core.job(job).is_some() || has_record(job));
+        server.control.saves.journals.retain(|job| self.core.needs_journal(job));
         let ready = self.records_in_files(server);
         if self.rests(&ready) || ready.is_empty() || self.unsaved.is_some() {
             return;
@@ -149,28 +148,7 @@ impl Cluster {
             || closed.len() >= MOST_IDLE
             || closed.values().any(|(_, since)| self.now() - since >= IDLE_MS)
             || !terms().all(|it| is_as_named(&it.source) && is_as_named(&it.target))
-            || self.core.handovers().iter().any(|it| self.returns_key_by_key(it))
-    }
-
-    /// Whether a slot that has left by this record comes back without a hand-over. A start could not tell
-    /// its old keys in the snapshot from the returned ones.
-    fn returns_key_by_key(&self, left: &Handover) -> bool {
-        let (Some(Role::Source), Some(Outcome::Moved(at)), false) =
-            (left.side(), left.outcome(), left.is_open())
-        else {
-            return false;
-        };
-        let master = self.core.myself().master.unwrap_or(self.core.myself().id);
-        let is_later = |it: &&Handover| match it.outcome() {
-            Some(Outcome::Moved(epoch)) => epoch > at,
-            outcome => outcome.is_none(),
-        };
-        let later = Vec::from_iter(self.core.handovers().iter().filter(is_later));
-        left.terms().slots.iter().any(|slot| {
-            self.core.importing().contains_key(&slot)
-                || self.core.owner(slot).is_some_and(|it| it.id == master && it.config_epoch > at)
-                    && !later.iter().any(|it| it.terms().slots.contains(slot))
-        })
+            || self.core.has_returning_slot()
     }
 
     /// Returns the records that a start from the data files would not need. Each has a barrier of its

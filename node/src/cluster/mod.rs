@@ -124,8 +124,7 @@ pub(crate) fn start(
     }
     let inquiry = Inquiry::new(cluster.core.saved(), cluster.config.rules, cluster.trace.clone());
     server.control.saves.journals.recorded = cluster.core.journalled_imports();
-    server.control.saves.journals.has_cluster =
-        cluster.core.peers().len() > 1 || !cluster.core.handovers().is_empty();
+    server.control.saves.journals.known = cluster.core.known_journals();
     server.control.cluster = Some(Box::new(Hook {
         node: Rc::new(RefCell::new(cluster)),
         listeners,

@@ -36,8 +36,7 @@ const UNFINISHED: &str = ".part";
 pub(crate) struct Journals {
     /// The imports whose journals this start may load.
     pub(crate) recorded: Vec<(JobName, SlotSet)>,
-    /// Whether this start has a nodes.conf with a peer or a record.
-    pub(crate) has_cluster: bool,
+    pub(crate) known: journal::Known,
     files: BTreeMap<JobName, PathBuf>,
     /// Those that are being written.
     pub(crate) open: BTreeMap<JobName, Journal>,

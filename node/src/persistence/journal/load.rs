@@ -22,7 +22,7 @@ pub(crate) async fn load_journals(shared: &Shared) -> Result<(), String> {
         let mut engine = shared.borrow_mut();
         let origin = engine.server().own_data(false).origin;
         let control = &mut engine.control;
-        if !control.saves.journals.has_cluster {
+        if !control.saves.journals.known.has_cluster() {
             keep_orphaned_journals(control);
             return Ok(());
         }

@@ -46,10 +46,7 @@ pub(crate) trait Waiting<K: Keys>: Streaming<K> {
         let barriers: Vec<Barrier> =
             of_jobs.chain(closed.map(|it| (it.terms().job, None))).map(barrier).collect();
         let mut journals = files.journals.clone();
-        journals.retain(|it| {
-            let has_record = core.handovers().iter().any(|of| of.terms().job == it.job);
-            it.whole.is_none() || core.job(&it.job).is_some() || has_record
-        });
+        journals.retain(|it| it.whole.is_none() || core.needs_journal(&it.job));
         if (&barriers, &journals) != (&files.barriers, &files.journals) {
             self.change_files(s, node, |files| (files.barriers, files.journals) = (barriers, journals));
         }
