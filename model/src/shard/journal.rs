@@ -74,6 +74,12 @@ impl Known {
     pub fn has_cluster(&self) -> bool {
         self.has_peers || !self.jobs.is_empty()
     }
+
+    /// Whether the start has to keep a copy of a journal for the operator. Only a record says whether the
+    /// slots have moved, and nodes.conf may be older than the move.
+    pub fn is_orphan(&self, job: &JobName) -> bool {
+        !self.jobs.contains(job)
+    }
 }
 
 impl Lineage {

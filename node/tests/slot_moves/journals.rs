@@ -121,7 +121,11 @@ fn a_journal_undoes_no_write_after_the_move() {
 
 /// Returns two masters with snapshots. Each has so many keys that a move of `{a}` begins no save.
 fn large_shards(keys: usize) -> (Node, Node) {
-    let (source, target) = pair(Node::start("--save 3600 1"), Node::start("--save 3600 1"));
+    large_shards_with(keys, "--save 3600 1")
+}
+
+fn large_shards_with(keys: usize, options: &str) -> (Node, Node) {
+    let (source, target) = pair(Node::start(options), Node::start(options));
     for (node, tag) in [(&source, "{b}"), (&target, "{06S}")] {
         node.ok(&(0..keys).fold("MSET".to_owned(), |request, n| request + &format!(" {tag}{n} v")));
     }
@@ -265,6 +269,20 @@ fn a_start_without_nodes_conf_keeps_the_journal() {
             assert_eq!([&folder.read(name), &folder.read("dump.rdb.journal.kept-1")], [&bytes; 2]);
         }
     }
+}
+
+#[test]
+fn a_start_with_a_nodes_conf_from_before_the_move_keeps_the_journal() {
+    let (source, mut target) = large_shards_with(300, "--save 3600 1 --cluster-start-asks-peers no");
+    let older = std::fs::read(target.dir.path().join("nodes.conf")).unwrap();
+    hand_over(&source, &target);
+    target.kill();
+    let bytes = std::fs::read(journals(&target).remove(0)).unwrap();
+    std::fs::remove_file(target.dir.path().join("nodes.conf.durable")).unwrap();
+    std::fs::write(target.dir.path().join("nodes.conf"), older).unwrap();
+    target.restart();
+    wait_for("the journal is removed", || journals(&target).is_empty());
+    assert_eq!(std::fs::read(target.dir.path().join("dump.rdb.journal.kept-1")).unwrap(), bytes);
 }
 
 #[test]

@@ -22,11 +22,10 @@ pub(crate) async fn load_journals(shared: &Shared) -> Result<(), String> {
         let mut engine = shared.borrow_mut();
         let origin = engine.server().own_data(false).origin;
         let control = &mut engine.control;
-        if !control.saves.journals.known.has_cluster() {
-            keep_orphaned_journals(control);
-            return Ok(());
+        if control.saves.journals.known.has_cluster() {
+            control.saves.journals.find(&control.config);
         }
-        control.saves.journals.find(&control.config);
+        keep_orphaned_journals(control);
         if control.config.yes(key::APPENDONLY) {
             return Ok(());
         }
@@ -67,16 +66,19 @@ pub(crate) async fn load_journals(shared: &Shared) -> Result<(), String> {
     Ok(())
 }
 
-/// Keeps the journals that a server finds without its cluster. Only the records in nodes.conf say whether
-/// and in which order they belong to the data. Their names stay, so that a start with that file loads them.
+/// Keeps a copy of each journal without a record. If that fails, the node never removes the journal.
 fn keep_orphaned_journals(control: &mut Control) {
-    for (_, path) in files_with(&control.config, "") {
+    let mut orphans = files_with(&control.config, "");
+    orphans.retain(|(job, _)| control.saves.journals.known.is_orphan(job));
+    for (job, path) in orphans {
         control.log.warning(&format!(
-            "{} has keys of a hand-over that the snapshot may lack. I do not load it, because I start \
-             without the nodes.conf of that cluster",
+            "I do not load {}, because I start without the record of its hand-over. If those slots have \
+             moved here, nodes.conf is missing or outdated, and the snapshot may lack their keys",
             path.display()
         ));
-        control.keep_journal(&path);
+        if !control.keep_journal(&path) {
+            control.saves.journals.files.remove(&job);
+        }
     }
 }
 
