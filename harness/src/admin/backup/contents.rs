@@ -80,8 +80,8 @@ impl<'d> Contents<'d> {
         let (is_whole, slots) = (only.is_none(), only.unwrap_or_else(|| set_of(0..SLOTS)));
         let (directory, listed) = (manifest::directory_of(path), manifest::read(path, &slots)?);
         let is_plain = listed.is_none();
-        let shards = listed.map_or_else(|| plain::find(path), Ok)?;
         let (mut identity, mut warnings) = (0, Vec::new());
+        let shards = listed.map_or_else(|| plain::find(path, &mut warnings), Ok)?;
         let mut meter = Meter::start(console, "Checking the checksums", manifest::size(&shards));
         for shard in &shards {
             let (sum, is_confirmed) = file::checksum(directory, shard, &mut meter)?;

@@ -25,7 +25,7 @@ const MAX_COMPARED: usize = 10_000_000;
 const CHANCE: f64 = 1e-6;
 
 /// Returns the dump at this path, or the dumps below it. Each counts as a shard with all slots.
-pub(super) fn find(path: &Path) -> io::Result<Vec<Shard>> {
+pub(super) fn find(path: &Path, warnings: &mut Vec<String>) -> io::Result<Vec<Shard>> {
     let mut files = vec![path.to_path_buf()];
     if path.is_dir() {
         files = all_files_below(path).map_err(|e| at(path, e))?;
@@ -40,9 +40,9 @@ pub(super) fn find(path: &Path) -> io::Result<Vec<Shard>> {
         1..=MAX_NODES => {}
         _ => return Err(at(path, format!("it has more than {MAX_NODES} dumps, which is the limit"))),
     }
-    let shard = |file: &Path| {
+    let mut shard = |file: &Path| {
         let about = file.metadata().map_err(|e| at(file, e))?;
-        require_no_journal(file)?;
+        require_no_journal(file, warnings)?;
         let name = file
             .strip_prefix(manifest::directory_of(path))
             .unwrap_or(file)
@@ -62,13 +62,18 @@ pub(super) fn find(path: &Path) -> io::Result<Vec<Shard>> {
 }
 
 /// Fails if a Slotproof node has left the journal of an import in the folder of a dump.
-fn require_no_journal(dump: &Path) -> io::Result<()> {
+fn require_no_journal(dump: &Path, warnings: &mut Vec<String>) -> io::Result<()> {
     let is_journal = |name: &str| {
         let job = name.trim_end_matches(".gz").rsplit_once(".import-");
         job.is_some_and(|(_, job)| JobName::parse(job.as_bytes()).is_some())
     };
-    let mut beside = std::fs::read_dir(dump.with_file_name(".")).into_iter().flatten().flatten();
-    match beside.find(|it| is_journal(&it.file_name().to_string_lossy())) {
+    let beside: io::Result<Vec<_>> = std::fs::read_dir(dump.with_file_name(".")).and_then(Iterator::collect);
+    if let Err(e) = &beside {
+        let why =
+            format!("its folder can't be listed ({e}), so a journal with further keys would go unnoticed");
+        warnings.push(at(dump, why).to_string());
+    }
+    match beside.iter().flatten().find(|it| is_journal(&it.file_name().to_string_lossy())) {
         Some(journal) => Err(at(
             &dump.with_file_name(journal.file_name()),
             "it has keys of a hand-over that the dump may lack. Send SAVE to its node, and copy the dump \
@@ -136,6 +141,17 @@ mod tests {
 
     use super::*;
     use crate::admin::manager::set_of;
+
+    #[test]
+    fn a_folder_that_cannot_be_listed_gets_a_warning() -> io::Result<()> {
+        let folder = tempfile::TempDir::new()?;
+        for (dump, count) in [("dump.rdb", 0), ("absent/dump.rdb", 1)] {
+            let mut warnings = Vec::new();
+            require_no_journal(&folder.path().join(dump), &mut warnings)?;
+            assert_eq!(warnings.len(), count, "{warnings:?}");
+        }
+        Ok(())
+    }
 
     #[test]
     fn a_missing_third_is_noticed_and_few_keys_are_not_taken_for_that() {
