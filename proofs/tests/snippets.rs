@@ -41,6 +41,8 @@ fn a_new_crate_needs_only_the_lines_of_a_page() {
         fs::copy(root.join("Cargo.lock"), own.join("Cargo.lock")).expect("copied");
         let target = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
         let mut cargo = Command::new(env!("CARGO"));
+        // Outside `cargo test`, rustup would obey the `rust-toolchain.toml` of a dependency.
+        cargo.envs(option_env!("RUSTUP_TOOLCHAIN").map(|it| ("RUSTUP_TOOLCHAIN", it)));
         cargo.args(command.split(' ')).args(["--offline", "--quiet", "--target-dir"]).arg(target.path());
         let output = cargo.current_dir(own).output().expect("cargo starts");
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
