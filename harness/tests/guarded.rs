@@ -3,6 +3,7 @@
 mod broken;
 mod connections;
 mod databases;
+mod former;
 mod pace;
 
 use std::io;

@@ -6,7 +6,7 @@ use slotproof_model::check::questions::NeverSpec;
 use slotproof_model::check::scenario::{Expect, Scenario};
 use slotproof_model::check::world::World;
 use slotproof_model::recipe::{Attempt, Command, Method, Script, SlotMove, Stage, Step, Wait};
-use slotproof_model::{NodeId, Rules};
+use slotproof_model::{NodeId, Rules, nodes_conf};
 use slotproof_proofs::{built_in, explore};
 
 pub(crate) const SERVERS: [&str; 3] = ["redis_7_0", "redis_8", "valkey_9_1"];
@@ -202,6 +202,64 @@ fn a_former_target_of_valkey_does_not_take_its_shard_back() {
     violates(with("valkey_9_1", &[]), "S6m");
     holds(with("valkey_9_1", &[id('B')]));
     holds(with("redis_8", &[]));
+}
+
+/// B took a slot at epoch 4, and crashed before anybody heard of it. R was elected at that epoch, and B is back.
+const UNHEARD_EPOCH: &str = r#"
+name = "unheard-epoch"
+family = "failover"
+about = "A former target returns with the epoch of its successor."
+slots = 3
+stale_headers = 0
+node = [
+    { name = "A", epoch = 1, slots = [0, 1], believes = [{ node = "B", epoch = 2, slots = [] }] },
+    { name = "B", epoch = 4, slots = [2], believes = [{ node = "R", epoch = 2, slots = [], replica_of = "B" }] },
+    { name = "R", epoch = 4, slots = [2], believes = [{ node = "B", epoch = 2, slots = [] }] },
+]
+key = [{ name = "k", slot = 0, at = "A", confirmed = true }]
+operator = [{ script = ["wait A.up"] }]
+options = { gossip = false }
+expect = { S6m = "holds" }
+"#;
+
+/// Returns the next move to R, which has epoch 4 and has replaced B. `former` is the end of the line of B.
+fn after_claim(former: &str, rules: &Rules) -> SlotMove {
+    let (b, r) = (id('B'), id('R'));
+    let text = format!("{r} :1@2 myself,master - 0 0 4 connected 2\n{b} :3@4 {former} connected\n");
+    let view = nodes_conf::parse_view(text.as_bytes()).expect("a view").expect("nodes").saved;
+    recipe('A', 'R', "", Method::Guarded).after_claim(b, r, &view, rules)
+}
+
+#[test]
+fn no_key_moves_while_a_former_target_may_have_the_epoch_of_its_successor() {
+    let recipe = after_claim("master,fail - 0 0 2", &Rules::redis_8());
+    let waits = Vec::from_iter(recipe.preparation().into_iter().map(Step::Wait));
+    for rules in SERVERS {
+        let with = |waits: &[Step]| {
+            let mut world = Scenario::parse(UNHEARD_EPOCH).expect("a world");
+            world.operators[0].script = lines(0, &[waits, &recipe.steps()].concat(), Attempt::First);
+            Scenario { rules: rules.into(), ..world }
+        };
+        violates(with(&[]), "S6m");
+        let b_wins = explore(with(&waits));
+        assert!(b_wins.report.complete() && b_wins.violated().is_empty(), "{rules}");
+        // The smaller id wins a collision.
+        let mut r_wins = with(&waits);
+        r_wins.nodes.swap(1, 2);
+        holds(r_wins);
+    }
+}
+
+#[test]
+fn a_move_waits_only_for_a_former_target_that_can_win() {
+    for (former, waits) in [
+        ("master,fail - 0 0 2", [true, true]),
+        ("master,fail - 0 0 3", [false, true]),
+        (&format!("slave {} 0 0 2", id('R')), [false, false]),
+    ] {
+        let has_wait = |rules| after_claim(former, &rules).preparation().contains(&Wait::Demoted(id('B')));
+        assert_eq!([Rules::redis_8(), Rules::valkey_9_1()].map(has_wait), waits, "{former}");
+    }
 }
 
 /// The other way to outlive the target is to copy first, and to delete when its replicas have the copy. This

@@ -316,6 +316,7 @@ impl Operator {
         self.guard.forget_departed();
         let ended = self.until_done(it, keys, observer);
         self.guard.forget_departed();
+        self.note_rivals(it);
         let ended = or_stopped(self.confirm_departure(it, ended.is_err(), observer).and(ended));
         ended.map_err(|e| io::Error::new(e.kind(), format!("moving slot {}: {e}", it.slot)))
     }

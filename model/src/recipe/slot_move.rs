@@ -78,6 +78,8 @@ pub struct SlotMove {
     pub replicas: Vec<NodeId>,
     /// The former targets that must be replicas before the move goes on.
     former: Vec<NodeId>,
+    /// Those that must be replicas before a further slot opens.
+    rivals: Vec<NodeId>,
 }
 
 impl SlotMove {
@@ -90,6 +92,7 @@ impl SlotMove {
             method: Method::default(),
             replicas: Vec::new(),
             former: Vec::new(),
+            rivals: Vec::new(),
         }
     }
 
@@ -131,6 +134,23 @@ impl SlotMove {
             .collect()
     }
 
+    /// Returns this move after `successor` has replaced a target that was told to take a slot, before its
+    /// replicas knew the result. `view` is that of any master.
+    ///
+    /// The former target may have saved a new epoch that nobody has heard of. Its successor is then elected at
+    /// the same one, and can lose the shard to it (H31). That cannot be if its known epoch was the greatest.
+    /// It may also still import the slot, as in [`Self::after_targets`], although its replica does not.
+    #[must_use]
+    pub fn after_claim(mut self, former: NodeId, successor: NodeId, view: &Saved, rules: &Rules) -> Self {
+        let epoch =
+            |id| view.nodes.iter().find(|n| n.id == id && n.master.is_none()).map(|n| n.config_epoch.0);
+        let was_greatest = |old: u64| old > 0 && epoch(successor) == Some(old.saturating_add(1));
+        let may_win =
+            epoch(former).is_some_and(|old| rules.importer_takes_unclaimed_slot || !was_greatest(old));
+        self.rivals.extend(may_win.then_some(former));
+        self
+    }
+
     /// Returns the wait before the first slot that moves between these masters, and after the last one.
     pub fn barrier(&self) -> Option<Wait> {
         (self.method == Method::Guarded).then_some(Wait::Agreement)
@@ -138,8 +158,9 @@ impl SlotMove {
 
     /// Returns the waits before a slot is opened. A slot that is open already is finished without them.
     pub fn preparation(&self) -> Vec<Wait> {
-        let all = [self.from, self.to].map(Wait::AllReplicas);
-        all.into_iter().filter(|_| self.method == Method::Guarded).collect()
+        let demotions = self.rivals.iter().flat_map(|&master| [Wait::Demoted(master), Wait::Agreement]);
+        let all = demotions.chain([self.from, self.to].map(Wait::AllReplicas));
+        all.filter(|_| self.method == Method::Guarded).collect()
     }
 
     /// Returns the stages in their order, each with its steps.

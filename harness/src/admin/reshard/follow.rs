@@ -54,6 +54,9 @@ impl Operator {
                 Stage::NodeAtTarget => self.require_empty_source(&first.from, &group)?,
                 _ => {}
             }
+            if stage == Stage::NodeAtTarget && !recipe.replicas.is_empty() {
+                self.guard.claimants.insert(first.to);
+            }
             if stage == Stage::Migrating {
                 self.close_journal(&first, observer)?;
             }
@@ -93,6 +96,9 @@ impl Operator {
             }
             if stage == Stage::NodeAtTarget {
                 self.note_departure(&first);
+            }
+            if stage == Stage::NodeAtSource {
+                self.guard.claimants.remove(&first.to);
             }
             reported(stage).map_or(Ok(()), |done| tell_all(&group, observer, &done))?;
         }

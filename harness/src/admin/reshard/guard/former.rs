@@ -1,10 +1,11 @@
-//! Keeps a slot open while a former target of Valkey is away. It would take the slot when it starts again,
-//! and with it its whole shard (`docs/findings/old-target-returns`).
+//! Moves no further key while a former target is away that can take its shard back. A node of Valkey does that
+//! with an open import (`docs/findings/old-target-returns`), and any node with an epoch that nobody has heard of.
 
 use std::io;
 use std::time::Instant;
 
-use slotproof_model::NodeId;
+use slotproof_model::recipe::{SlotMove, Wait};
+use slotproof_model::{NodeId, Saved, Slot};
 
 use crate::admin::reshard::confirm::RETRY_PAUSE;
 use crate::admin::reshard::waits::pause;
@@ -17,6 +18,37 @@ impl Operator {
     /// Lets moves go on without former targets. The operator has said that absent masters stay away.
     pub(crate) fn give_up_absent_masters(&mut self) {
         self.guard.gives_up_absent = true;
+    }
+
+    /// Returns the targets that were replaced while they took a slot.
+    fn replaced_claimants(&self) -> Vec<NodeId> {
+        self.guard.claimants.iter().copied().filter(|id| self.replaced.contains_key(id)).collect()
+    }
+
+    /// Adds these targets to a recipe.
+    pub(super) fn after_claims(&self, recipe: SlotMove, view: &Saved) -> SlotMove {
+        self.replaced_claimants().into_iter().fold(recipe, |recipe, id| {
+            match self.guard.unmodified.get(&id) {
+                Some(Some(rules)) => recipe.after_claim(id, self.successor(id), view, rules),
+                _ => recipe,
+            }
+        })
+    }
+
+    /// Tells the user of each such target that can take its shard back. This slot may be the last one.
+    pub(in crate::admin::reshard) fn note_rivals(&mut self, it: &Move) {
+        let Some(&first) = self.replaced_claimants().first() else { return };
+        let Ok((view, entry)) = self.ask_another(&first, |it| Ok((it.view()?.saved, it.address()))) else {
+            return;
+        };
+        let waits = self.after_claims(SlotMove::new(it.from, it.to).guarded([]), &view).preparation();
+        for node in view.nodes.iter().filter(|node| waits.contains(&Wait::Demoted(node.id))) {
+            self.guard.warn(format!(
+                "{}:{} was replaced while it took a slot. If it starts again, it can take its shard back with \
+                 old data. Unless it is a replica by now, keep it down, and run slotproof cluster del-node {entry} {}",
+                node.address.ip, node.address.port, node.id
+            ));
+        }
     }
 
     /// Waits until the target knows a former master as a replica, or has forgotten it.
@@ -42,9 +74,11 @@ impl Operator {
                 break;
             }
             if begun.elapsed() >= limit {
-                return Err(io::Error::other(format!(
-                    "{risk}. So the slot stays open, and clients find all its keys. Start that node now, or run {removal}"
-                )));
+                let advice = match target.view()?.saved.importing.contains_key(&Slot::new(it.slot)) {
+                    true => "the slot stays open, and clients find all its keys. Start that node now, or",
+                    false => "no further slot moves. Keep that node down, and",
+                };
+                return Err(io::Error::other(format!("{risk}. So {advice} run {removal}")));
             }
             pause(it, observer, RETRY_PAUSE)?;
         }

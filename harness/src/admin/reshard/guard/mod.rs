@@ -50,6 +50,8 @@ pub(super) struct Guard {
     /// The database whose keys move at the moment.
     database: u32,
     gives_up_absent: bool,
+    /// The targets that were told to take a slot, and whose replicas may not know the result.
+    pub(super) claimants: BTreeSet<NodeId>,
     /// Connections to the nodes that are watched.
     pub(super) watched: BTreeMap<NodeId, Peer>,
     /// The last move, if the barrier after it has not been passed.
@@ -188,6 +190,7 @@ impl Operator {
             let former = recipe.former_targets(Slot::new(it.slot), &view, &present);
             recipe = recipe.after_targets(former, rules);
         }
+        recipe = self.after_claims(recipe, &view);
         let nodes = view.nodes;
         self.guard.followed.extend(nodes.iter().filter_map(|node| Some((node.id, node.master?))));
         self.guard.replicas = replicas::live(&nodes, it.to);
