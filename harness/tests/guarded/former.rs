@@ -17,13 +17,14 @@ fn agree(cluster: &Cluster) -> io::Result<()> {
     cluster.wait("equal owners and epochs", |c| c.all(|it| Ok(state(it)? == state(&c.nodes[THIRD])?)))
 }
 
-/// Moves the slots 1 and 0, and replaces the target when it has taken the first one. With `has_gap`, its
+/// Moves the slots 2, 1 and 0, and replaces the target when it has taken the first one. With `has_gap`, its
 /// known epoch is not the greatest, as if nobody had heard of its last one.
+/// Its successor has to take a further epoch with the second slot.
 fn move_and_replace(stage: &mut Stage, has_gap: bool) -> io::Result<()> {
     let cluster = &mut stage.0;
     let mut operator = Operator::connect(&cluster.nodes[SOURCE].address(), &Access::default())?;
     let to = cluster.nodes[TARGET].id()?.parse().expect("an id");
-    let mut replace = || {
+    let replace = |cluster: &mut Cluster| {
         agree(cluster)?;
         cluster.nodes[TARGET].kill();
         if has_gap {
@@ -35,11 +36,15 @@ fn move_and_replace(stage: &mut Stage, has_gap: bool) -> io::Result<()> {
     };
     let mut observer = |it: &Move, step| {
         if step == MoveStep::NodeAtTarget && it.to == to {
-            replace().expect("the fault");
+            replace(cluster).expect("the fault");
+        }
+        if step == MoveStep::Migrating && it.slot == 1 {
+            cluster.nodes[THIRD].ask("CLUSTER BUMPEPOCH").expect("an epoch");
+            agree(cluster).expect("agreement");
         }
         ControlFlow::Continue(())
     };
-    operator.bring(&[1, 0], None, to, &mut observer).map(drop)
+    operator.bring(&[2, 1, 0], None, to, &mut observer).map(drop)
 }
 
 #[test]

@@ -36,13 +36,16 @@ impl Operator {
     }
 
     /// Tells the user of each such target that can take its shard back. This slot may be the last one.
+    /// The others are dropped: the epoch of the election, which clears them, is gone once the successor takes another.
     pub(in crate::admin::reshard) fn note_rivals(&mut self, it: &Move) {
         let Some(&first) = self.replaced_claimants().first() else { return };
         let Ok((view, entry)) = self.ask_another(&first, |it| Ok((it.view()?.saved, it.address()))) else {
             return;
         };
         let waits = self.after_claims(SlotMove::new(it.from, it.to).guarded([]), &view).preparation();
-        for node in view.nodes.iter().filter(|node| waits.contains(&Wait::Demoted(node.id))) {
+        let is_rival = |id| waits.contains(&Wait::Demoted(id));
+        self.guard.claimants.retain(|&id| !self.replaced.contains_key(&id) || is_rival(id));
+        for node in view.nodes.iter().filter(|node| is_rival(node.id)) {
             self.guard.warn(format!(
                 "{}:{} was replaced while it took a slot. If it starts again, it can take its shard back with \
                  old data. Unless it is a replica by now, keep it down, and run slotproof cluster del-node {entry} {}",
