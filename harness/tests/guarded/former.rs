@@ -24,6 +24,7 @@ fn move_and_replace(stage: &mut Stage, has_gap: bool) -> io::Result<()> {
     let cluster = &mut stage.0;
     let mut operator = Operator::connect(&cluster.nodes[SOURCE].address(), &Access::default())?;
     let to = cluster.nodes[TARGET].id()?.parse().expect("an id");
+    let successor = cluster.nodes[REPLICA].id()?.parse().expect("an id");
     let replace = |cluster: &mut Cluster| {
         agree(cluster)?;
         cluster.nodes[TARGET].kill();
@@ -44,7 +45,9 @@ fn move_and_replace(stage: &mut Stage, has_gap: bool) -> io::Result<()> {
         }
         ControlFlow::Continue(())
     };
-    operator.bring(&[2, 1, 0], None, to, &mut observer).map(drop)
+    operator.bring(&[2, 1], None, to, &mut observer)?;
+    // In the same call, this slot would move in one group with the second.
+    operator.bring(&[0], None, successor, &mut observer).map(drop)
 }
 
 #[test]
