@@ -87,6 +87,14 @@ fn a_node_serves_its_own_slots_and_redirects_for_others() {
 }
 
 #[test]
+fn an_own_slot_that_does_not_move_is_served_alone_and_only_while_the_cluster_is_up() {
+    let t = table(2, true, &config());
+    assert_eq!(route(&t, plain(), &[2, 102]), Route::Serve);
+    assert_eq!(route(&t, plain(), &[2, 3]), Route::CrossSlot);
+    assert_eq!(route(&table(2, false, &config()), plain(), &[2]), Route::Down);
+}
+
+#[test]
 fn a_migrating_slot_asks_for_what_is_missing() {
     let t = table(A, true, &config());
     let ask = Route::Ask(Slot::new(0), id(1));

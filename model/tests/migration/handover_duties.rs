@@ -3,7 +3,9 @@
 
 mod failovers;
 
-use slotproof_model::migration::{Call, End, JobEffect, JobInput, JobName, Message, Notice, Outcome, Terms};
+use slotproof_model::migration::{
+    Call, End, JobEffect, JobInput, JobName, JobTimer, Message, Notice, Outcome, Terms,
+};
 use slotproof_model::{Body, Effect, Epoch, Input, Reply, Rules, Slot};
 
 use super::{A, B, C, Cluster, R, id, slots};
@@ -285,4 +287,56 @@ fn a_job_ends_if_the_shard_is_not_that_of_its_terms() {
         assert!(cluster.ends(B)[0].1.starts_with("The replicas of this node have changed"));
         assert!(cluster.has(B, |it| matches!(it, JobEffect::Ended { job, .. } if job.stage.name() == stage)));
     }
+}
+
+#[test]
+fn a_second_copy_has_another_name_than_its_job() {
+    for first in ["0", "1", "f"] {
+        let (mut cluster, terms) = (in_doubt(&[]), terms().replacen('f', first, 1));
+        let job = Terms::parse(&terms).unwrap().job;
+        cluster.nodes[A].load_handovers(&format!("source/0/-/-/0/{terms}")).unwrap();
+        cluster.call(C, A, Call::Decided { job, outcome: MOVED });
+        cluster.call(B, A, Call::Lacks(job));
+        assert_ne!(cluster.nodes[A].jobs()[0].name, job);
+    }
+}
+
+#[test]
+fn the_digest_has_the_name_of_a_record() {
+    let digests = [terms(), terms().replacen('f', "e", 1)].map(|terms| {
+        let mut cluster = in_doubt(&[]);
+        cluster.nodes[C].load_handovers(&format!("-/0/-/-/0/{terms}")).unwrap();
+        cluster.nodes[C].digest()
+    });
+    assert_ne!(digests[0], digests[1]);
+}
+
+#[test]
+fn a_repeated_job_has_another_name_and_leaves_another_digest() {
+    let mut cluster = in_doubt(&[]);
+    let [first, second] = [(); 2].map(|()| {
+        cluster.command(A, "MIGRATESLOTS SLOTSRANGE 1 1 NODE B");
+        let name = cluster.nodes[A].jobs()[0].name;
+        cluster.command(A, "CANCELSLOTMIGRATIONS");
+        (name, cluster.nodes[A].digest())
+    });
+    assert_ne!(first.0, second.0);
+    assert_ne!(first.1, second.1);
+}
+
+#[test]
+fn a_source_forwards_writes_and_can_time_out_only_before_the_freeze() {
+    let mut cluster = begun();
+    for (next, forwards, times_out) in [(Some(Message::SnapshotEof), true, true), (None, false, false)] {
+        cluster.deliver_until(next.as_ref());
+        let job = &cluster.nodes[A].jobs()[0];
+        assert_eq!((job.forwards_writes(), job.runs(JobTimer::Silence)), (forwards, times_out), "{job:?}");
+    }
+}
+
+#[test]
+fn a_source_forwards_no_write_before_the_target_has_agreed() {
+    let cluster = begun();
+    assert_eq!(cluster.stages(A), ["reading-establish-response"]);
+    assert!(!cluster.nodes[A].jobs()[0].forwards_writes());
 }

@@ -136,3 +136,15 @@ fn commands_are_refused_with_the_texts_of_redis() {
     assert_eq!(cluster.command(C, "MIGRATION CANCEL ALL"), Reply::Status("0".into()));
     assert_eq!(cluster.command(A, "MIGRATION CANCEL ALL"), Reply::Status("1".into()));
 }
+
+#[test]
+fn the_digest_has_the_slots_that_wait_for_a_trim() {
+    let digests = [0, 1].map(|slot| {
+        let mut cluster = Cluster::new(Rules::redis_8());
+        cluster.command(B, &format!("MIGRATION IMPORT {slot} {slot}"));
+        cluster.deliver_until(Some(&Message::Applied));
+        cluster.tell(R, B, Body::ManualFailoverStart);
+        cluster.nodes[B].digest()
+    });
+    assert_ne!(digests[0], digests[1]);
+}

@@ -1,6 +1,6 @@
 //! A hand-over beside a failover and another move. The roles reach these runs only with two disturbances.
 
-use slotproof_model::{Dice, Effects, Heartbeat, Link, NodeState, Receipt};
+use slotproof_model::{Dice, Effects, Heartbeat, Link, NodeState, Receipt, RequestKind, Route};
 
 use super::*;
 
@@ -208,4 +208,17 @@ fn the_routes_change_when_a_source_closes_its_record() {
     cluster.claims(B, A, 4, &[1, 2]);
     let out = cluster.job_step(A, JobInput::Called { from: id(B), call: Call::Settled(job()) }, None);
     assert!(out.0.contains(&Effect::RoutesChanged));
+}
+
+#[test]
+fn clients_are_sent_to_a_successor_before_its_claim_unless_the_cluster_is_down() {
+    let (mut cluster, slot) = (in_doubt(&[]), Slot::new(2));
+    let route = |it: &Cluster| {
+        it.nodes[C].route_table(&it.config).route(RequestKind::default(), [slot], |slot| *slot, |_| false)
+    };
+    cluster.claims(R, B, 5, &[2]);
+    cluster.ping(B, C);
+    assert_eq!((cluster.owner(C, 2), route(&cluster)), (None, Route::Moved(slot, id(R))));
+    cluster.tell(B, C, Body::Fail(id(A)));
+    assert_eq!(route(&cluster), Route::SlotNotServed);
 }
