@@ -145,7 +145,7 @@ fn they_agree_if_only_one_column_has_a_property() -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 20 s"]
 fn they_agree_if_a_file_adds_a_fault_to_a_built_in_world() -> io::Result<()> {
     variants_agree("atomic-valkey-lost-connection", "expired_pauses = 1", ["valkey_9_1", "redis_8"], &OPTIONS)
 }

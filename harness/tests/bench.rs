@@ -57,7 +57,7 @@ fn bench_compares_with_redis_server() -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "needs Valkey 9.1"]
+#[ignore = "long: 35 s, needs Valkey 9.1"]
 fn bench_compares_a_reshard_with_the_program_of_a_server() -> io::Result<()> {
     let Program::Compatible(path) = valkey() else { unreachable!("a peer has a path") };
     let small = "bench --reshard --rounds 1 --keys 10000 --slots 5 --json --against".split(' ');

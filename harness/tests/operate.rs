@@ -190,7 +190,7 @@ fn slots_are_moved_by_flags_and_by_answers() -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "needs redis-server 7.0"]
+#[ignore = "long: 15 s, needs redis-server 7.0"]
 fn slots_of_redis_are_moved_by_flags_and_by_answers() -> io::Result<()> {
     reshard_by_flags_and_questions(&theirs())?;
     reshard_by_flags_and_questions(&mixed())

@@ -280,7 +280,7 @@ fn plan_changes(program: &Program) -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 25 s"]
 fn every_change_of_a_live_cluster_is_planned() -> io::Result<()> {
     plan_changes(&slotproof())
 }

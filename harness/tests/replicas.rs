@@ -117,7 +117,7 @@ fn replicas_follow_while_slots_move_and_after_all_were_killed() -> io::Result<()
 }
 
 #[test]
-#[ignore = "needs redis-server 7.0"]
+#[ignore = "long: 30 s, needs redis-server 7.0"]
 fn replicas_follow_masters_of_redis() -> io::Result<()> {
     replicas_follow([&Program::Redis, &slotproof()])
 }

@@ -253,7 +253,7 @@ fn a_move_key_by_key_needs_the_listed_rights() -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "needs Valkey 9.1"]
+#[ignore = "long: 30 s, needs Valkey 9.1"]
 fn valkey_needs_the_listed_rights() -> io::Result<()> {
     Stage::new(&valkey(), "valkey")?.try_tool()
 }

@@ -179,7 +179,7 @@ fn request(dice: &mut Dice) -> String {
 }
 
 #[test]
-#[ignore = "needs redis-server"]
+#[ignore = "long: 25 s, needs redis-server"]
 fn random_requests_are_answered_as_by_redis() {
     for (seed, protocol) in [(1, "2"), (2, "3")] {
         let (ours, redis) = (TestServer::start(&[]), TestServer::start_redis(&[]));

@@ -105,7 +105,7 @@ fn compare(clients: [&mut TestClient; 2], key: &str, request: &[&[u8]]) {
 }
 
 #[test]
-#[ignore = "needs redis-server"]
+#[ignore = "long: 25 s, needs redis-server"]
 fn strings_have_the_bytes_of_redis() {
     for (seed, most) in [(1, "3000"), (2, "100"), (3, "0"), (4, "16000")] {
         let options = ["--hll-sparse-max-bytes", most];

@@ -64,7 +64,7 @@ fn dumps_are_sent_and_loaded_in_every_way() {
 }
 
 #[test]
-#[ignore = "needs redis-server"]
+#[ignore = "long: 15 s, needs redis-server"]
 fn replicas_continue_after_disconnections_and_changes_of_roles() {
     let mut dice = Dice(34);
     // If the stream had a PING that the replica misses before its promotion, a full synchronization

@@ -287,7 +287,7 @@ fn compare(options: &[&str], protocol: &str, seed: u64, steps: usize) {
 }
 
 #[test]
-#[ignore = "needs redis-server"]
+#[ignore = "long: 60 s, needs redis-server"]
 fn random_commands_are_answered_as_by_redis() {
     for protocol in ["2", "3"] {
         compare(&[], protocol, seed_or(1), 30_000);

@@ -47,7 +47,7 @@ fn seeds_are_taken_or_refused() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 20 s"]
 fn every_seed_may_be_cut_anywhere() {
     for (name, target) in TARGETS {
         for (file, input) in seeds(name) {

@@ -168,7 +168,7 @@ fn the_journal_can_bring_back_a_key_that_a_client_has_just_deleted() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 40 s"]
 fn the_operator_may_be_killed_at_any_step() {
     for rules in SERVERS {
         let steps = recipe('A', 'B', "R", Method::Guarded).steps();

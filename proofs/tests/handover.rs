@@ -289,7 +289,7 @@ fn each_role_refines_the_specification() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 60 s"]
 fn each_role_refines_it_in_the_other_shapes() {
     assert_eq!(refine("an empty target", &ROLES, 1).0, [7_811, 2_447, 30_185]);
     assert_eq!(refine("two replicas", &ROLES, 1).0, [50_090, 10_205, 5_039, 25_410]);

@@ -65,7 +65,7 @@ fn no_mixture_is_worse_in_a_failover() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 30 s"]
 fn no_mixture_is_worse_in_small_worlds() {
     assert_eq!(worse_mixtures(Part::WHOLE, Family::Failover, TINY..SMALL, all_mixtures), [""; 0]);
 }

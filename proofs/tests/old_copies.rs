@@ -54,7 +54,7 @@ fn an_old_copy_gives_way_to_a_later_write() {
 
 /// With two keys, one can vouch for the other.
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 20 s"]
 fn a_copy_that_a_client_has_written_stays() {
     for rules in SERVERS {
         assert!(happens(source_dies(rules, &[REPLACED], Some(FORCED)), LOST), "{rules}");

@@ -153,7 +153,7 @@ fn each_kind_of_finding_is_in_one_list() {
 }
 
 #[test]
-#[ignore = "needs Valkey 9.1"]
+#[ignore = "long: 20 s, needs Valkey 9.1"]
 fn saved_views_give_the_diagnosis_of_the_live_audit() -> io::Result<()> {
     let Program::Compatible(server) = valkey() else { unreachable!("a peer has a path") };
     let cli = server.with_file_name("valkey-cli");

@@ -61,7 +61,7 @@ pub(crate) fn run() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 55 s"]
 fn a_source_may_refuse_a_late_cancel() {
     let roles = check(Variant::NoLateCancel, 1).unwrap_or_else(|broken| panic!("{broken}"));
     assert_eq!(RoleSearch::all_actions(), roles.into_iter().flat_map(|role| role.actions).collect());

@@ -329,7 +329,7 @@ fn each_ca_file_with_each_chain() {
 }
 
 #[test]
-#[ignore = "needs Valkey 9.1, Redis 8.8 and openssl"]
+#[ignore = "long: 25 s, needs Valkey 9.1, Redis 8.8 and openssl"]
 fn each_pair_of_authorities_with_one_name() {
     Matrix::run(|matrix, maker| {
         let issue = |name, above: Option<&Made>, how: &str| {

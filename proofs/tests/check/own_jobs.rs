@@ -49,7 +49,7 @@ fn a_rule_that_passes_each_input_on_changes_no_verdict() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 25 s"]
 fn a_rule_that_passes_each_input_on_changes_no_verdict_after_faults() {
     let worlds = "atomic-valkey-crossing atomic-valkey-full-sync atomic-valkey-target-crash atomic-redis-stalled \
                   atomic-redis-crossing handover-snapshots handover-twin-full-disk handover-cut";

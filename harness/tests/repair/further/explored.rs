@@ -86,7 +86,7 @@ fn each_kind_of_trouble_is_explored_once() -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "needs redis-server 7.0"]
+#[ignore = "long: 15 s, needs redis-server 7.0"]
 fn thousands_of_open_slots_of_redis_are_explored_once() -> io::Result<()> {
     each_kind_is_explored_once(&theirs(), 1000)
 }
