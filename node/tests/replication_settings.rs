@@ -31,6 +31,12 @@ fn a_replica_that_may_be_written_has_keys_of_its_own() {
     // The master says nothing about this key, so the replica deletes it itself.
     assert_eq!(replica.run("SET own 2 PX 1"), "+OK");
     wait_for("it expires", || replica.run("DBSIZE") == ":1");
+    // A key expires in each millisecond, so one does in the millisecond of a cron.
+    let now = std::time::UNIX_EPOCH.elapsed().expect("a time").as_millis();
+    for when in now + 200..now + 500 {
+        assert_eq!(replica.run(&format!("SET own{when} 1 PXAT {when}")), "+OK");
+    }
+    wait_for("they all expire", || replica.run("DBSIZE") == ":1");
 }
 
 #[test]

@@ -8,7 +8,7 @@ use super::Spec;
 use super::collections::{Outcome, Refusal, int};
 use super::expire::{Unit, absolute};
 use super::hashes::{change, prepare_write, read, reply_value};
-use crate::data::{EventKind, Hash};
+use crate::data::{EventKind, Hash, has_expired};
 use crate::engine::Call;
 use crate::resp::{Args, parse_i64};
 
@@ -303,8 +303,8 @@ fn httl(call: &mut Call<'_>) -> Outcome {
     for field in fields.iter() {
         call.reply.int(match hash.and_then(|hash| hash.expiry(field)) {
             Some(None) => NO_EXPIRY,
-            Some(Some(when)) if when >= clock && name.starts_with("hp") => when - base,
-            Some(Some(when)) if when >= clock => (when - base).saturating_add(999) / 1000,
+            Some(Some(when)) if !has_expired(when, clock) && name.starts_with("hp") => when - base,
+            Some(Some(when)) if !has_expired(when, clock) => (when - base).saturating_add(999) / 1000,
             _ => NO_FIELD,
         });
     }

@@ -6,7 +6,7 @@ use std::collections::HashSet;
 use super::collections::{Outcome, Picks, Refusal, int, pair_head, pairs_head, scan_members};
 use super::field_expiry::propagate_expiry;
 use super::{Spec, text};
-use crate::data::{Element, EventKind, Hash, WrongType, random_below};
+use crate::data::{Element, EventKind, Hash, WrongType, has_expired, random_below};
 use crate::engine::{Call, Data};
 use crate::resp::{LongDouble, Reply, parse_i64};
 
@@ -95,7 +95,7 @@ fn read_all<'d>(data: &'d mut Data, key: &[u8]) -> Result<(Option<&'d Hash>, i64
 fn unexpired(hash: Option<&Hash>, clock: i64) -> (usize, impl Iterator<Item = (Element<'_>, Element<'_>)>) {
     let due = hash.map_or(0, |hash| hash.due_len(clock));
     let all = hash.into_iter().flat_map(Hash::iter_with_expiry);
-    let fields = all.filter(move |(.., expiry)| expiry.is_none_or(|when| when >= clock));
+    let fields = all.filter(move |(.., expiry)| expiry.is_none_or(|when| !has_expired(when, clock)));
     (hash.map_or(0, Hash::len) - due, fields.map(|(field, value, _)| (field, value)))
 }
 

@@ -3,7 +3,7 @@
 use super::collections::{ScanOptions, scan_cursor};
 use super::{Spec, help, text};
 use crate::config::key;
-use crate::data::{EventKind, Expiry, Overdue, StrRef, ValueRef, glob_match};
+use crate::data::{EventKind, Expiry, Overdue, StrRef, ValueRef, glob_match, has_expired};
 use crate::engine::Call;
 use crate::resp::parse_i64;
 
@@ -130,7 +130,9 @@ fn keys(call: &mut Call<'_>) {
         .data
         .db()
         .iter()
-        .filter(|(key, _, expiry)| expiry.is_none_or(|t| t >= now) && (all || glob_match(pattern, key)))
+        .filter(|(key, _, expiry)| {
+            expiry.is_none_or(|t| !has_expired(t, now)) && (all || glob_match(pattern, key))
+        })
         .map(|(key, _, _)| key)
         .collect();
     call.reply.array(found.len());
@@ -152,7 +154,7 @@ fn scan(call: &mut Call<'_>) {
         let wanted = options.matches(key)
             && options.kind.is_none_or(|k| k.eq_ignore_ascii_case(value.type_name().as_bytes()));
         if wanted {
-            let list = if expiry.is_some_and(|t| t < now) { &mut expired } else { &mut found };
+            let list = if expiry.is_some_and(|t| has_expired(t, now)) { &mut expired } else { &mut found };
             list.push(key.to_vec());
         }
     });

@@ -13,6 +13,7 @@ use slotproof_model::{Slot, key_slot};
 
 use super::containers::ordered::Ordered;
 use super::{Cause, EventKind, Hash, Keyspace, Overdue, Typed, ValueRef};
+use crate::data::has_expired;
 use crate::memory::taken;
 use crate::resp::OwnedArgs;
 
@@ -76,7 +77,7 @@ impl Schedule {
     /// Returns whether a field may have expired.
     #[inline]
     fn may_be_due(&self, now: i64) -> bool {
-        !self.slots.is_empty() && self.not_before < now
+        !self.slots.is_empty() && has_expired(self.not_before, now)
     }
 
     /// Raises [`Schedule::not_before`] to the earliest expiry.
@@ -157,7 +158,7 @@ impl Keyspace {
         while dropped < limit && self.schedule.may_be_due(now) {
             let (slots, first) = (&self.schedule.slots, Slot::new(self.schedule.cursor));
             let due = slots.range(first..).chain(slots.range(..first)).find_map(|(slot, keys)| {
-                let (_, key) = keys.order.first().filter(|(when, _)| *when < now)?;
+                let (_, key) = keys.order.first().filter(|(when, _)| has_expired(*when, now))?;
                 (!self.moving.keeps(*slot)).then(|| (*slot, Arc::clone(key)))
             });
             let Some((slot, key)) = due.filter(|_| self.may_expire_actively()) else {
@@ -189,7 +190,7 @@ impl Keyspace {
             Overdue::Kept => false,
         };
         let hash = Hash::of(self.get_unexpired(key, now)?)?;
-        (may_delete && hash.next_expiry().is_some_and(|next| next < now)).then_some(hash)
+        (may_delete && hash.next_expiry().is_some_and(|next| has_expired(next, now))).then_some(hash)
     }
 
     /// Deletes fields that have expired, and the key if no field is left.

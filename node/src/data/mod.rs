@@ -19,6 +19,7 @@ pub(crate) mod containers;
 mod defrag;
 mod events;
 mod eviction;
+mod expiry;
 mod field_expiry;
 mod garbage;
 mod glob;
@@ -41,6 +42,7 @@ pub use containers::element::Element;
 pub(crate) use defrag::DefragCursor;
 pub use events::{EventKind, Notices};
 pub use eviction::{Candidates, Draw, Pick};
+pub(crate) use expiry::has_expired;
 pub use garbage::{Garbage, Lazy};
 pub use glob::glob_match;
 pub use hashed_key::HashedKey;
@@ -757,7 +759,7 @@ impl Keyspace {
         }
         for _ in 0..self.next_expiry.len() {
             let slot = self.cycle_slot;
-            if self.next_expiry[slot] < now && !self.moving.keeps(Slot::new(slot as u16)) {
+            if has_expired(self.next_expiry[slot], now) && !self.moving.keeps(Slot::new(slot as u16)) {
                 while let Some((hash, at)) = self.slots[slot].due(now) {
                     if dropped == limit {
                         return dropped;
@@ -779,7 +781,9 @@ impl Keyspace {
     /// Deletes up to two expired keys of a slot in which another key gets an expiry. So they do not
     /// pile up, even if [`Keyspace::expire_cycle`] gets too little time.
     fn expire_for_another(&mut self, slot: Slot, now: i64) {
-        if !self.may_expire_actively() || self.next_expiry.get(slot.index()).is_none_or(|next| *next >= now) {
+        if !self.may_expire_actively()
+            || self.next_expiry.get(slot.index()).is_none_or(|next| !has_expired(*next, now))
+        {
             return;
         }
         for _ in 0..2 {

@@ -10,7 +10,7 @@ use slotproof_model::migration::Notice;
 use slotproof_model::shard::{Event, FilePlace, Origin, Start};
 
 use crate::config::key;
-use crate::data::{Expiry, Overdue, UseNote};
+use crate::data::{Expiry, Overdue, UseNote, has_expired};
 use crate::engine::{Server, parse_notice};
 use crate::observe::{Level, unix_micros};
 use crate::persistence::version;
@@ -296,7 +296,7 @@ impl Server<'_> {
             self.control.garbage.throw(value, true);
             return Ok(());
         }
-        if expiry.is_some_and(|when| when < now) && db.overdue() == Overdue::Dropped {
+        if expiry.is_some_and(|when| has_expired(when, now)) && db.overdue() == Overdue::Dropped {
             if rules.resumes_stream {
                 // Replicas that continue with the stream may have this key, so they need a DEL.
                 self.propagate_dropped_key(number, &key);

@@ -10,7 +10,7 @@ use tokio::task::{AbortHandle, spawn_local};
 use super::link::keep_link;
 use super::seed;
 use crate::config::key;
-use crate::data::Overdue;
+use crate::data::{Overdue, has_expired};
 use crate::engine::{Command, Control, Place, Server};
 use crate::resp::Args;
 
@@ -253,7 +253,7 @@ impl Server<'_> {
             let Some((number, key)) = own.pop_front() else { return };
             let Some(db) = self.data.dbs.get_mut(number) else { continue };
             match db.get_even_expired(&key) {
-                Some((_, Some(when))) if when > now => own.push_back((number, key)),
+                Some((_, Some(when))) if !has_expired(when, now) => own.push_back((number, key)),
                 Some((_, Some(_))) => {
                     let before = db.set_overdue(Overdue::Dropped);
                     db.get_or_expire(&key, now);

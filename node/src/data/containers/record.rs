@@ -19,7 +19,7 @@ use std::ptr::NonNull;
 use super::bytes::Bytes;
 use super::element::{number_width, signed};
 use crate::data::types::value::{Str, StrRef, Typed, Value, ValueRef};
-use crate::data::{Hash, List, Set, Stream, Zset};
+use crate::data::{Hash, List, Set, Stream, Zset, has_expired};
 use crate::memory::defrag::{self, Defrag};
 use crate::memory::{cells, of_array, prefetch, taken};
 
@@ -664,7 +664,7 @@ impl Record {
 
     /// Returns whether the key has expired.
     pub(crate) fn is_due(&self, now: i64) -> bool {
-        self.expiry() < now
+        has_expired(self.expiry(), now)
     }
 
     pub(crate) fn set_expiry(&mut self, expiry: i64) {

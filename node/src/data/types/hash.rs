@@ -8,6 +8,7 @@ use crate::data::containers::dict::{Dict, Encoding, Entry, ROW_BYTES};
 use crate::data::containers::element::{Element, Stored};
 use crate::data::containers::rank_tree::{Item, RankTree};
 use crate::data::containers::row::{self, Pairs, Row, place};
+use crate::data::has_expired;
 use crate::data::snapshot::rest::Rests;
 use crate::memory;
 use crate::memory::defrag::Defrag;
@@ -218,7 +219,7 @@ impl Hash {
     #[inline]
     pub(crate) fn get_unexpired(&self, field: &[u8], now: i64) -> Option<Element<'_>> {
         let (value, expiry) = self.find(field)?;
-        expiry.is_none_or(|when| when >= now).then_some(value)
+        expiry.is_none_or(|when| !has_expired(when, now)).then_some(value)
     }
 
     /// Returns when a field expires: `None` if it is missing, `Some(None)` if it never expires.
@@ -254,20 +255,20 @@ impl Hash {
         match &self.0 {
             Form::Packed(_) => 0,
             Form::Few(_) => self.due(now).count(),
-            Form::Table(table) => table.expiring.partition_point(|item| item.score < now),
+            Form::Table(table) => table.expiring.partition_point(|item| has_expired(item.score, now)),
         }
     }
 
     /// Returns the fields that have expired before `now`.
     pub(crate) fn due(&self, now: i64) -> impl Iterator<Item = &[u8]> {
-        self.expiring().take_while(move |(_, when)| *when < now).map(|(field, _)| field)
+        self.expiring().take_while(move |(_, when)| has_expired(*when, now)).map(|(field, _)| field)
     }
 
     /// Returns whether a field has expired before `now`.
     #[inline]
     pub(crate) fn is_due(&self, field: &[u8], now: i64) -> bool {
-        self.next_expiry().is_some_and(|next| next < now)
-            && self.expiry(field).flatten().is_some_and(|when| when < now)
+        self.next_expiry().is_some_and(|next| has_expired(next, now))
+            && self.expiry(field).flatten().is_some_and(|when| has_expired(when, now))
     }
 
     /// Sets or removes the expiry of a field, if the hash has the field. A hash that is in a keyspace
