@@ -138,12 +138,21 @@ impl World {
         if steps.is_unwanted(doing) {
             return;
         }
+        if matches!(doing.0, Move::Process { .. }) {
+            base.nodes[node].life = Life::Stopped;
+        }
+        self.end_process(&mut base, node, kind, steps.from);
+        self.finish_crash(base, &[node], doing, steps);
+    }
+
+    /// Applies the end of a node's process to the world. `from` is the world before the step.
+    pub(super) fn end_process(&self, base: &mut Next, node: usize, kind: FaultKind, from: &Rest) {
         let for_good = kind == FaultKind::Death;
         let cell = &mut base.nodes[node];
         cell.life = match kind {
             FaultKind::Death => Life::Dead,
             FaultKind::Absence => Life::Absent,
-            _ if matches!(doing.0, Move::Process { .. }) => Life::Stopped,
+            _ if cell.life == Life::Stopped => Life::Stopped,
             _ => Life::Down,
         };
         cell.suspectable_after_pause = 0;
@@ -155,14 +164,14 @@ impl World {
         cell.disk = if for_good || cell.disk == Disk::Free { Disk::Free } else { Disk::Full };
         base.forget_pings(node);
         base.departed().for_each(|it| it.note_end(node));
-        self.drop_waiting_setslots(&mut base, node);
+        self.drop_waiting_setslots(base, node);
         let cell = &mut base.nodes[node];
         if kind == FaultKind::Power {
             cell.saved = cell.synced;
         } else {
             // Durable data matters only if a power failure can still strike the node.
             let strikes = |a: &Account| a.kind == FaultKind::Power && a.nodes >> node & 1 == 1;
-            let mut budgets = self.accounts.iter().zip(steps.from.budgets);
+            let mut budgets = self.accounts.iter().zip(from.budgets);
             let fears_power = budgets.any(|(a, left)| left > 0 && strikes(a));
             cell.synced = if fears_power { cell.synced } else { cell.saved };
         }
@@ -171,10 +180,10 @@ impl World {
             FaultKind::Power => Exit::PowerFailure,
             _ => Exit::Crash,
         };
-        self.lose_connections(&mut base, node);
-        self.lose_calls(&mut base, None, node);
-        self.lose_memory(&mut base, node, exit);
-        self.forget_unread_files(&mut base);
+        self.lose_connections(base, node);
+        self.lose_calls(base, None, node);
+        self.lose_memory(base, node, exit);
+        self.forget_unread_files(base);
         base.remove(Removal::Crash(node as u8));
         let rest = &mut base.rest;
         rest.transfers.retain(|t| {
@@ -193,10 +202,14 @@ impl World {
             }
             !lost
         });
+    }
+
+    /// Adds the step in which the processes of these nodes have ended.
+    pub(super) fn finish_crash(&self, base: Next, nodes: &[usize], doing: Doing, steps: &mut Events<'_>) {
         if base.stray_requests() > self.scenario.options.stray_capacity.into() {
             return steps.cut(doing.0, doing.1, Bound::AbandonedRequests, &base);
         }
-        self.finish_step(base, &[node], &[], doing, steps);
+        self.finish_step(base, nodes, &[], doing, steps);
     }
 
     /// Starts a node again from its `nodes.conf`, with the data on its disk.
