@@ -707,6 +707,9 @@ impl Scenario {
             "S13" if self.nodes.iter().all(|n| n.cluster == self.nodes[0].cluster) => {
                 "nodes of two clusters: give them the key `cluster`"
             }
+            "S18" | "L8" if self.given_faults().any(|kind| kind == FaultKind::PermanentPartition) => {
+                "partitions that heal: use `partitions` in place of `permanent_partitions`"
+            }
             "L7" if self.forgotten.is_empty() => "a node to be forgotten: the key `forgotten` names it",
             _ => match self.lacks_for_streams(property).or_else(|| self.lacks_for_reads(property)) {
                 Some(missing) => missing,

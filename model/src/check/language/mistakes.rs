@@ -3,7 +3,7 @@
 use toml::de::Error;
 
 use super::{Key, TABLES, explain, keys, table_at};
-use crate::check::scenario::nearest;
+use crate::check::scenario::{FaultKind, nearest};
 
 /// What to do about some errors of syntax. Each line has the beginning of the message.
 const HINTS: [(&str, &str); 5] = [
@@ -15,8 +15,8 @@ const HINTS: [(&str, &str); 5] = [
 ];
 
 /// Words that people write for a key that has another name.
-const OTHER_WORDS: [(&str, &str); 4] =
-    [("master", "replica_of"), ("role", "replica_of"), ("restarts", "crashes"), ("partitions", "cuts_out")];
+const OTHER_WORDS: [(&str, &str); 3] =
+    [("master", "replica_of"), ("role", "replica_of"), ("restarts", "crashes")];
 
 /// How many quoted texts of a message are searched for in the file. Each search reads the whole file.
 const MAX_QUOTES: usize = 32;
@@ -38,6 +38,13 @@ pub(in crate::check) fn mistake(file: &str, error: &Error) -> String {
         let meant = OTHER_WORDS.iter().find(|(word, _)| *word == unknown).map_or(unknown, |(_, key)| *key);
         nearest(if of_table().any(|key| key == meant) { meant } else { unknown }, of_table())
     });
+    if let Some(kind) = FaultKind::OF_DIRECTIVES
+        .iter()
+        .find(|it| path.first() == Some(&"faults") && unknown == Some(it.key()))
+    {
+        let table = format!("[[directives]]\nnodes = [\"A\"]\n{} = 1", kind.key());
+        return format!("{text}\nThis budget stands in a table that names its nodes:\n{table}\n");
+    }
     let hint =
         HINTS.iter().find(|(start, _)| message.starts_with(start)).map(|(_, hint)| (*hint).to_string());
     if let Some(why) = below_a_header(&path, unknown).or(given_twice(file, error)).or(hint) {

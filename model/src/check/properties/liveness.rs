@@ -75,8 +75,7 @@ pub fn l3_epochs_distinct(c: &Cluster<'_>) -> Violation {
 /// is required only while a majority of the voting masters runs.
 pub fn l4_failover_completes(c: &Cluster<'_>) -> Violation {
     let voters = c.voters();
-    let live = c.live().filter(|n| voters.contains(&n.state.me())).count();
-    if live < voters.len() / 2 + 1 {
+    if !c.has_majority() {
         return None;
     }
     c.live().find_map(|replica| {

@@ -178,6 +178,12 @@ impl Cluster<'_> {
         voters_among(self.nodes.iter().map(|n| n.state))
     }
 
+    /// Returns whether more than half of the masters that may vote run.
+    pub(crate) fn has_majority(&self) -> bool {
+        let voters = self.voters();
+        2 * self.live().filter(|n| voters.contains(&n.state.me())).count() > voters.len()
+    }
+
     /// Returns what a GET of a key finds if its first request goes to the node at position `start`.
     pub fn get(&self, start: usize, key: &KeyView) -> Found {
         let (mut at, mut asking) = (start, false);

@@ -109,7 +109,7 @@ impl Condition {
         let is_suspicion = |belief: &Belief| belief.flag.is_some();
         let suspects = |node: &NodeSpec| node.mutation.is_some() || node.believes.iter().any(is_suspicion);
         let may_suspect = may_be_down
-            || faults.given().next().is_some()
+            || scenario.given_faults().any(|kind| kind != FaultKind::RefusedMigrate)
             || scenario.mutation.is_some()
             || scenario.nodes.iter().any(suspects);
         let events: [(&[Fact], bool, &str); 4] = [
@@ -134,7 +134,10 @@ impl Condition {
                 ));
             }
         }
-        let deaths = scenario.accounts()?.into_iter().filter(|(account, _)| account.kind == FaultKind::Death);
+        let deaths = scenario
+            .accounts()?
+            .into_iter()
+            .filter(|(account, _)| account.kind.at_each_node() == FaultKind::Death);
         let mortal = deaths.fold(0, |all, (account, _)| all | account.nodes);
         if !options.keep_views_of_dead && self.root.reads_view_of(mortal) {
             return wrong(

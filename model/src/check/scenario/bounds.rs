@@ -23,7 +23,9 @@ impl Scenario {
             by.down || self.nodes.iter().all(|node| !node.down || !by.does_know(node) || is_fail(node, by))
         };
         let is_sound = self.operators.is_empty()
-            && self.faults.given().all(|kind| kind == FaultKind::MoreElections)
+            && self
+                .given_faults()
+                .all(|kind| matches!(kind, FaultKind::MoreElections | FaultKind::RefusedMigrate))
             && self.nodes.iter().all(|node| node.election.is_none() && knows_failures(node));
         if is_sound || !self.options.votes_split_again {
             return Ok(());

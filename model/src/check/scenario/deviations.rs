@@ -258,7 +258,7 @@ fn restarts(s: &Scenario) -> bool {
 fn may_suspect(s: &Scenario) -> bool {
     let mut beliefs = s.nodes.iter().flat_map(|node| &node.believes);
     s.ends_nodes()
-        || s.faults.given().any(|kind| !matches!(kind.row().suspicion, Suspicion::None))
+        || s.given_faults().any(|kind| !matches!(kind.row().suspicion, Suspicion::None))
         || s.nodes.iter().any(|node| node.down)
         || beliefs.any(|it| it.flag.is_some() || it.address_of.is_some() || !it.reported_by.is_empty())
 }

@@ -38,6 +38,19 @@ pub struct DirectiveSpec {
     /// A fault budget: how often these nodes together may refuse the key of a MIGRATE, as a target at its
     /// `maxmemory` does. The source keeps the key, and the operator gets an error. Each table has its own budget.
     pub refused_migrates: Option<u8>,
+    /// A fault budget: how often a partition may cut these nodes off from all others. It holds back the
+    /// bus, replication and MIGRATE in both directions, and heals in the end. Clients and operators reach
+    /// both sides.
+    pub partitions: Option<u8>,
+    /// A fault budget like `partitions`, for one that never heals. It shows what each side does meanwhile.
+    /// Properties at rest then judge the side with a majority of the masters, and count the other nodes as
+    /// failed. If no side has a majority, they judge each side.
+    pub permanent_partitions: Option<u8>,
+    /// A fault budget: how often these nodes may lose power in the same step, because they share a host.
+    /// Each restarts with what it had made durable with fsync.
+    pub host_crashes: Option<u8>,
+    /// A fault budget: with 1, these nodes may fail permanently in the same step, because they share a host.
+    pub host_failures: Option<u8>,
 }
 
 impl Scenario {

@@ -118,11 +118,6 @@ impl Faults {
         self.kinds().filter(|(_, budgets)| !budgets.is_empty()).map(|(kind, _)| kind)
     }
 
-    /// Whether a fault may end the process of a node.
-    pub(crate) fn end_nodes(&self) -> bool {
-        self.given().any(|kind| kind.row().end.is_some())
-    }
-
     /// Names each kind of fault that may happen, with its number: `2 crashes`, `1 pause`.
     pub fn in_words(&self) -> Vec<String> {
         let words = |kind: FaultKind| {
@@ -148,12 +143,11 @@ impl Scenario {
             }
         }
         for table in &self.directives {
-            if let Some(times @ 1..) = table.refused_migrates {
-                let nodes = self.nodes_as_bits(&table.nodes)?;
-                all.push((Account { kind: FaultKind::RefusedMigrate, nodes, links: 0 }, times));
+            for &kind in FaultKind::OF_DIRECTIVES.iter().filter(|&&kind| table.budget(kind) > 0) {
+                all.push((self.account_of_table(kind, &table.nodes)?, table.budget(kind)));
             }
         }
-        for kind in self.faults.given() {
+        for kind in self.given_faults() {
             if let Some((_, what)) = kind.row().wants.filter(|(is_met, _)| !is_met(self)) {
                 return Err(ScenarioError(format!("`{}` wants {what}", kind.key())));
             }
@@ -162,6 +156,28 @@ impl Scenario {
             return Err(ScenarioError(format!("{} fault budgets: at most {MAX_BUDGETS}", all.len())));
         }
         Ok(all)
+    }
+
+    /// Returns the kinds of faults that may happen, by `[faults]` or by `[[directives]]`.
+    pub(crate) fn given_faults(&self) -> impl Iterator<Item = FaultKind> {
+        let is_given = |kind: &FaultKind| self.directives.iter().any(|table| table.budget(*kind) > 0);
+        self.faults.given().chain(FaultKind::OF_DIRECTIVES.iter().copied().filter(is_given))
+    }
+
+    fn account_of_table(&self, kind: FaultKind, names: &[String]) -> Result<Account, ScenarioError> {
+        let nodes = self.nodes_as_bits(names)?;
+        let wrong = |what: &str| Err(ScenarioError(format!("`{}` wants {what}", kind.key())));
+        if kind.is_of_group() && nodes == 0 {
+            return wrong("at least one node in `nodes`");
+        }
+        if !matches!(kind, FaultKind::Partition | FaultKind::PermanentPartition) {
+            return Ok(Account { kind, nodes, links: 0 });
+        }
+        let side = |bit: u8| (0..self.nodes.len()).filter(move |node| nodes >> node & 1 == bit);
+        match side(1).flat_map(|from| side(0).map(move |to| link_bit(from, to))).sum() {
+            0 => wrong("the nodes of one side in `nodes`, and not all nodes"),
+            links => Ok(Account { kind, nodes, links }),
+        }
     }
 
     fn account(&self, kind: FaultKind, spec: &BudgetSpec, anyone: u8) -> Result<Account, ScenarioError> {

@@ -38,6 +38,18 @@ macro_rules! kinds {
         impl FaultKind {
             /// The kinds whose budgets are in `[faults]`.
             pub(crate) const ALL: &[Self] = &[$(Self::$kind,)*];
+            /// The kinds whose budgets are in `[[directives]]`.
+            pub(crate) const OF_DIRECTIVES: &[Self] = &[$(Self::$later,)*];
+        }
+
+        impl super::DirectiveSpec {
+            /// Returns how often this table allows one kind of fault.
+            pub(crate) fn budget(&self, kind: FaultKind) -> u8 {
+                match kind {
+                    $(FaultKind::$later => self.$later_key.unwrap_or(0),)*
+                    _ => 0,
+                }
+            }
         }
 
         static TABLE: &[Row] = &[
@@ -253,6 +265,27 @@ kinds! {
 
     refused_migrates: RefusedMigrate = of_nodes("MIGRATE refused", "MIGRATEs refused")
         .steps(&["{node} is out of memory, and refuses the key from {peer}"]);
+
+    partitions: Partition = of_nodes("partition", "partitions")
+        .steps(&["a partition cuts {group} off from the other nodes", "the partition around {group} heals"])
+        .causes(Suspicion::OfEachOther)
+        .wants(|s| !s.options.known_failures && !s.options.fail_bits, "no `known_failures` and no `fail_bits`");
+
+    permanent_partitions: PermanentPartition = of_nodes("permanent partition", "permanent partitions")
+        .steps(&["a permanent partition cuts {group} off from the other nodes"])
+        .causes(Suspicion::OfEachOther)
+        .wants(
+            |s| !s.options.known_failures && !s.options.fail_bits && !s.options.pauses_below_timeout,
+            "no `known_failures`, `fail_bits` or `pauses_below_timeout`",
+        );
+
+    host_crashes: HostCrash = of_nodes("crash of a host", "crashes of hosts")
+        .steps(&["the host of {group} loses power"])
+        .ends_node(End::Restarts);
+
+    host_failures: HostFailure = of_nodes("permanent failure of a host", "permanent failures of hosts")
+        .steps(&["the host of {group} fails permanently"])
+        .ends_node(End::ForGood);
 }
 
 /// Returns whether a replica reads a stream that can break.
@@ -380,6 +413,25 @@ impl FaultKind {
         1 << TABLE[..self as usize].iter().filter(|row| row.marks).count()
     }
 
+    /// Returns whether one such fault strikes all nodes of its budget.
+    pub(crate) fn is_of_group(self) -> bool {
+        matches!(self, Self::Partition | Self::PermanentPartition | Self::HostCrash | Self::HostFailure)
+    }
+
+    /// Returns what the loss of a host is for each of its nodes. Other kinds stay as they are.
+    pub(crate) fn at_each_node(self) -> Self {
+        match self {
+            Self::HostCrash => Self::Power,
+            Self::HostFailure => Self::Death,
+            other => other,
+        }
+    }
+
+    /// Returns the step in which this fault strikes these nodes, which are bits.
+    pub(crate) fn at_group(self, nodes: u8) -> Incident {
+        self.on(nodes.trailing_zeros() as usize, nodes.into())
+    }
+
     /// Returns the step in which this fault strikes a node.
     pub(crate) fn at(self, node: usize) -> Incident {
         self.on(node, node)
@@ -398,6 +450,7 @@ pub(crate) struct Incident {
     /// The position of the step in [`Row::steps`].
     pub(crate) event: u8,
     pub(crate) node: u8,
+    /// For a fault of a group: all its nodes, as bits. `node` is the first of them.
     pub(crate) peer: u8,
 }
 
@@ -410,6 +463,10 @@ impl Incident {
     /// Describes the step. `name` returns the name of the node at a position.
     pub(crate) fn in_words<'a>(self, name: impl Fn(u8) -> &'a str) -> String {
         let words = self.kind.row().steps[usize::from(self.event)];
+        if self.kind.is_of_group() {
+            let names = Vec::from_iter((0..8).filter(|node| self.peer >> node & 1 == 1).map(name));
+            return words.replace("{group}", &names.join(" and "));
+        }
         words.replace("{node}", name(self.node)).replace("{peer}", name(self.peer))
     }
 }

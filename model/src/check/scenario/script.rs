@@ -193,7 +193,8 @@ impl Scenario {
 
     /// Whether a fault or a script may end the process of a node.
     pub(crate) fn ends_nodes(&self) -> bool {
-        self.faults.end_nodes() || self.nodes_told_to(ProcessCommand::Stop) != 0
+        self.given_faults().any(|kind| kind.row().end.is_some())
+            || self.nodes_told_to(ProcessCommand::Stop) != 0
     }
 
     /// Refuses a START that could never do anything.

@@ -271,7 +271,7 @@ impl Scenario {
 
     /// Whether a node may start again.
     pub(super) fn restarts(&self) -> bool {
-        self.faults.given().any(|kind| kind.row().end == Some(End::Restarts))
+        self.given_faults().any(|kind| kind.row().end == Some(End::Restarts))
             || self.nodes_told_to(ProcessCommand::Start) != 0
     }
 

@@ -178,9 +178,7 @@ impl Setup {
             return all;
         };
         let scenario = &world.scenario;
-        let refusals = scenario.refuses_migrates().then_some(FaultKind::RefusedMigrate);
-        let faults =
-            scenario.faults.given().chain(refusals).filter(|kind| faults::Kind::of(*kind, 0, 0).is_none());
+        let faults = scenario.given_faults().filter(|kind| faults::Kind::of(*kind, 0, 0).is_none());
         let lists = [
             ("these budgets of the world", faults.map(|kind| kind.key().to_string()).collect::<Vec<_>>()),
             (

@@ -54,7 +54,7 @@ pub(super) fn build(mut scenario: Scenario, identity: u64) -> Result<World, Scen
     contents.job_commands.extend((0..).zip(jobs).filter_map(|(number, job)| Some((number, job?.clone()))));
     let accounts = scenario.accounts()?;
     let clients = scenario.all_clients()?;
-    let has = |kind| accounts.iter().any(|(a, _)| a.kind == kind);
+    let has = |kind| accounts.iter().any(|(a, _)| a.kind.at_each_node() == kind);
     let bits =
         |set: &mut dyn Iterator<Item = bool>| (0..).zip(set).fold(0, |b, (n, is)| b | u16::from(is) << n);
     let jobs = !contents.job_commands.is_empty();
@@ -79,6 +79,7 @@ pub(super) fn build(mut scenario: Scenario, identity: u64) -> Result<World, Scen
         budgets: accounts.len(),
         lost_replies: bits(&mut accounts.iter().map(|(a, _)| a.kind == FaultKind::LostReply)),
         link_cuts: has(FaultKind::LinkCut),
+        partitions: has(FaultKind::Partition) || has(FaultKind::PermanentPartition),
         fails: scenario.options.fail_bits,
         streams: scenario.streams.is_some(),
         jobs,

@@ -42,6 +42,8 @@ pub struct Rest {
     pub(crate) lost_pings: u64,
     /// Ordered pairs of nodes between which messages are held up, as bits of [`link_bit`].
     pub(crate) cut_links: u64,
+    /// The budgets whose partitions divide the nodes now, as bits.
+    pub(crate) partitions: u16,
     pub(crate) wakings: [WakingCell; MAX_NODES],
     /// What S2 and S3 need to know of elections. It does not depend on what the nodes remember.
     pub(crate) ballots: [Ballots; MAX_NODES],
@@ -269,6 +271,8 @@ pub(crate) struct Shape {
     pub(crate) lost_replies: u16,
     /// Whether single links may be cut.
     pub(crate) link_cuts: bool,
+    /// Whether the nodes may split into groups.
+    pub(crate) partitions: bool,
     /// Whether votes are counted, for the properties of elections.
     pub(crate) ballots: bool,
     /// Whether nodes have streams and data files.
@@ -327,6 +331,7 @@ impl WorldState {
             budgets: MAX_BUDGETS,
             lost_replies: 0,
             link_cuts: true,
+            partitions: true,
             fails: true,
             pings: true,
             ballots: true,
@@ -363,6 +368,9 @@ impl Rest {
             if shape.link_cuts {
                 out.extend_from_slice(&self.cut_links.to_le_bytes()[..LINK_BYTES]);
             }
+        }
+        if shape.partitions {
+            out.extend_from_slice(&self.partitions.to_le_bytes());
         }
         if shape.full_disks {
             self.nodes[..shape.nodes].iter().for_each(|c| out.push(c.disk as u8));
@@ -454,6 +462,9 @@ impl Rest {
             if shape.link_cuts {
                 state.cut_links = pairs_of_nodes(&mut r);
             }
+        }
+        if shape.partitions {
+            state.partitions = r.short();
         }
         if shape.full_disks {
             for cell in &mut state.nodes[..shape.nodes] {

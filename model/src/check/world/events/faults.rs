@@ -63,6 +63,7 @@ impl World {
             self.cuts(s, node, steps);
         }
         self.link_cuts(s, steps);
+        self.group_faults(s, steps);
         self.resets(s, steps);
         if self.shape.has_traffic() {
             self.job_faults(s, steps);
@@ -100,13 +101,16 @@ impl World {
 
     fn spend(&self, s: &Rest, pays: impl Fn(&Account) -> bool) -> impl Iterator<Item = Next> {
         let left = self.accounts.iter().zip(&s.budgets).enumerate();
-        left.filter(move |(_, (account, left))| **left > 0 && pays(account)).map(move |(n, _)| {
-            let mut next = s.next();
-            next.spent = Some(n as u8);
-            next.budgets[n] -= 1;
-            self.close_budgets(&mut next);
-            next
-        })
+        left.filter(move |(_, (account, left))| **left > 0 && pays(account)).map(move |(n, _)| self.pay(s, n))
+    }
+
+    /// Returns the world in which this budget has paid for one fault.
+    pub(super) fn pay(&self, s: &Rest, budget: usize) -> Next {
+        let mut next = s.next();
+        next.spent = Some(budget as u8);
+        next.budgets[budget] -= 1;
+        self.close_budgets(&mut next);
+        next
     }
 
     /// Empties the budgets when a run has had all faults that the option `most_faults` allows.
@@ -170,7 +174,7 @@ impl World {
             cell.saved = cell.synced;
         } else {
             // Durable data matters only if a power failure can still strike the node.
-            let strikes = |a: &Account| a.kind == FaultKind::Power && a.nodes >> node & 1 == 1;
+            let strikes = |a: &Account| a.kind.at_each_node() == FaultKind::Power && a.nodes >> node & 1 == 1;
             let mut budgets = self.accounts.iter().zip(from.budgets);
             let fears_power = budgets.any(|(a, left)| left > 0 && strikes(a));
             cell.synced = if fears_power { cell.synced } else { cell.saved };

@@ -53,7 +53,9 @@ impl World {
     /// Returns whether a budget is left for a fault of one of these kinds at a node.
     pub(crate) fn may_strike(&self, s: &Rest, node: usize, kinds: &[FaultKind]) -> bool {
         let mut budgets = self.accounts.iter().zip(s.budgets);
-        budgets.any(|(it, left)| left > 0 && kinds.contains(&it.kind) && it.nodes >> node & 1 == 1)
+        budgets.any(|(it, left)| {
+            left > 0 && kinds.contains(&it.kind.at_each_node()) && it.nodes >> node & 1 == 1
+        })
     }
 
     fn may_start_again(&self, s: &Rest, node: usize) -> bool {

@@ -98,16 +98,19 @@ impl World {
             && self.entries_ahead(s, replica).is_some_and(|unread| !unread.iter().any(counts))
     }
 
-    /// Returns whether a replica has a budget of pauses, or a stream.
+    /// Returns whether a replica has a budget of pauses or a stream, or the world has partitions.
     pub(crate) fn can_be_slow(&self, replica: usize) -> bool {
         self.shape.streams
+            || self.shape.partitions
             || self.accounts.iter().any(|it| it.kind == FaultKind::Pause && it.nodes >> replica & 1 == 1)
     }
 
     /// Returns whether a replica may keep its master waiting beyond the time limit now.
     fn is_slow(&self, s: &Rest, replica: usize) -> bool {
+        let master = self.contents.facts(s.nodes[replica].state).replica_of;
         s.nodes[replica].life != Life::Up && self.can_be_slow(replica)
             || self.shape.streams && !self.stream_flows(s, replica)
+            || master.is_some_and(|master| self.is_split(s, replica, master.into()))
     }
 
     /// Returns what the time limit does to a reply, if it can end now.

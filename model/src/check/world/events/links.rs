@@ -52,7 +52,10 @@ impl World {
     /// Returns whether messages from one node can reach the other.
     #[inline]
     fn open(&self, s: &Rest, from: usize, to: usize) -> bool {
-        s.cut_out >> from & 1 == 0 && s.cut_in >> to & 1 == 0 && s.cut_links & link_bit(from, to) == 0
+        s.cut_out >> from & 1 == 0
+            && s.cut_in >> to & 1 == 0
+            && s.cut_links & link_bit(from, to) == 0
+            && !self.is_split(s, from, to)
     }
 
     #[inline]
@@ -374,6 +377,9 @@ impl World {
             }
             // The receiver is down, so there is no connection, and the message is not sent.
             if to >= self.shape.nodes || !matches!(next.nodes[to].life, Life::Up | Life::Paused) {
+                continue;
+            }
+            if self.stays_split(next, from, to) {
                 continue;
             }
             let link = link(from, to, reply && self.scenario.options.two_links);

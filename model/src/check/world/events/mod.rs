@@ -8,6 +8,7 @@ pub(super) mod clients;
 pub(super) mod epoch_waits;
 pub(super) mod faults;
 pub(super) mod files;
+mod groups;
 pub(super) mod held_replies;
 mod host;
 pub(super) mod invitations;

@@ -122,12 +122,13 @@ impl World {
     pub(crate) fn source_of_data(&self, s: &Rest, node: usize) -> Option<u8> {
         let facts = self.contents.facts(s.nodes[node].state);
         let master = facts.replica_of.filter(|master| facts.without_address >> master & 1 == 0)?;
+        let is_reached = |peer: usize| s.runs(peer) && !self.is_split(s, node, peer);
         let Some(&(_, there)) = facts.wrong_addresses.iter().find(|(peer, _)| *peer == master) else {
-            return s.runs(master.into()).then_some(master);
+            return is_reached(master.into()).then_some(master);
         };
         let takes_any = facts.state.required_name_of_master(&self.contents.configs[node].rules).is_none();
         let other = usize::from(there);
-        (takes_any && other != node && other < self.shape.nodes && s.runs(other)).then_some(there)
+        (takes_any && other != node && other < self.shape.nodes && is_reached(other)).then_some(there)
     }
 
     /// Finds the step in which a replica that waits for all data of its master has them.

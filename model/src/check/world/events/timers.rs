@@ -33,7 +33,7 @@ impl World {
         outcome.sent.retain(|sent| {
             let Sent::Message { to, id } = *sent else { return true };
             let to = usize::from(to);
-            to < self.shape.nodes && s.runs(to) && self.helps(s, node, to, id)
+            to < self.shape.nodes && s.runs(to) && !self.is_split(s, node, to) && self.helps(s, node, to, id)
         });
         (!outcome.sent.is_empty()).then_some(outcome)
     }
@@ -294,6 +294,7 @@ impl World {
                     .peer(&id)
                     .and_then(|p| p.address.ip.strip_prefix("10.0.0.")?.parse::<usize>().ok());
                 let there = to.filter(|&to| to <= self.shape.nodes && !s.nodes[to - 1].life.stays_down());
+                let there = there.filter(|&to| !self.is_split(s, node, to - 1));
                 match there {
                     None => vec![(StepKind::Fair, s.next())],
                     Some(to) => {

@@ -10,7 +10,7 @@ use crate::message::Body;
 use crate::protocol::election::Stage;
 
 /// All that [`World::tells_nothing`] reads of a state, for the messages to one node.
-pub(crate) type Listener = (u32, u64, u64);
+pub(crate) type Listener = (u32, u16, u64, u64);
 
 impl Rest {
     pub(crate) fn listener(&self, node: usize) -> Listener {
@@ -25,7 +25,7 @@ impl Rest {
             self.cut_out,
             0,
         ];
-        (cell.state, u64::from_le_bytes(small), self.cut_links)
+        (cell.state, self.partitions, u64::from_le_bytes(small), self.cut_links)
     }
 }
 

@@ -40,7 +40,8 @@ impl World {
         }
         let one_sided = |peer: usize| doubts & link_bit(node, peer) != 0;
         let two_sided = |peer: usize| apart & (link_bit(node, peer) | link_bit(peer, node)) != 0;
-        let linked = (0..self.shape.nodes).filter(|&p| one_sided(p) || two_sided(p));
+        let linked =
+            (0..self.shape.nodes).filter(|&p| one_sided(p) || two_sided(p) || self.is_split(s, node, p));
         suspects
             | self.suspectable & linked.fold(away | s.nodes[node].suspectable_after_pause, |m, p| m | 1 << p)
     }
@@ -64,8 +65,9 @@ impl World {
         for node in 0..self.shape.nodes {
             let may_strike = |kind: FaultKind| {
                 let mut budgets = self.accounts.iter().zip(s.budgets);
-                budgets
-                    .any(|(account, left)| left > 0 && account.kind == kind && account.nodes >> node & 1 == 1)
+                budgets.any(|(account, left)| {
+                    left > 0 && account.kind.at_each_node() == kind && account.nodes >> node & 1 == 1
+                })
             };
             if may_strike(FaultKind::Power) {
                 continue;

@@ -364,7 +364,7 @@ pub(super) fn deed_of_fault(Incident { kind, event, node, peer }: Incident) -> O
         FaultKind::LostPing if !is_over => Deed::LosesPing { from: node, to: peer },
         FaultKind::LostPing | FaultKind::Reset => Deed::Breaks { from: node, to: peer },
         // A replay delivers each message itself, so it needs no cut.
-        FaultKind::CutOut | FaultKind::CutIn | FaultKind::LinkCut => Deed::Nothing,
+        FaultKind::CutOut | FaultKind::CutIn | FaultKind::LinkCut | FaultKind::Partition => Deed::Nothing,
         _ => return None,
     })
 }

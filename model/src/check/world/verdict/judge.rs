@@ -190,7 +190,7 @@ impl World {
     fn judge(&self, s: &Rest, name: &str, property: OfCluster) -> Violation {
         let found = self.with_cluster(s, |all| {
             if name != "L1" || s.nodes.iter().all(|cell| cell.life != Life::Stopped) {
-                return of_each(all, name, property);
+                return self.of_sides(s, all, name, property);
             }
             // A script that hangs before its START must not be excused by its own STOP.
             let mut all = all.clone();
@@ -198,11 +198,38 @@ impl World {
                 let id = all.nodes[node].state.me();
                 all.dead.retain(|dead| *dead != id);
             }
-            of_each(&all, name, property)
+            self.of_sides(s, &all, name, property)
         });
         let found =
             found.or_else(|| (self.shape.jobs && name == "L5").then(|| self.left_by_jobs(s)).flatten());
         found.map(|text| if name == "L4" && self.lacks_election(s) { text + OUT_OF_ELECTIONS } else { text })
+    }
+
+    /// Judges a property at rest on the side of a partition that has the majority, or else on each side.
+    fn of_sides(&self, s: &Rest, all: &Cluster<'_>, name: &str, property: OfCluster) -> Violation {
+        if s.partitions == 0 || !Self::is_asked_at_rest(name) {
+            return of_each(all, name, property);
+        }
+        let sides = self.sides(s, all);
+        match sides.iter().find(|side| side.has_majority()) {
+            Some(side) => of_each(side, name, property),
+            None => sides.iter().find_map(|side| of_each(side, name, property)),
+        }
+    }
+
+    /// Returns the cluster as each side of a permanent partition has it: the other nodes have failed.
+    fn sides<'a>(&self, s: &Rest, all: &Cluster<'a>) -> Vec<Cluster<'a>> {
+        let nodes = 0..self.shape.nodes;
+        let firsts = nodes.clone().filter(|&node| (0..node).all(|other| self.stays_split(s, node, other)));
+        let side_of = |first: usize| {
+            let mut side = all.clone();
+            for node in nodes.clone().filter(|&node| self.stays_split(s, first, node)) {
+                side.nodes[node].live = false;
+                side.dead.push(all.nodes[node].state.me());
+            }
+            side
+        };
+        firsts.map(side_of).collect()
     }
 
     fn awaits_start(&self, s: &Rest, node: usize) -> bool {

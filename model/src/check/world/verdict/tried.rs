@@ -182,7 +182,8 @@ impl World {
     pub(crate) fn test_liveness(&self, s: &Rest) {
         let open = PREMISES.iter().zip(&self.tried.tested).filter(|(_, tested)| !is(tested));
         for ((property, _), tested) in open {
-            let may_test = *property != "L4" || s.nodes.iter().any(|cell| cell.life.stays_down());
+            let may_test =
+                *property != "L4" || s.partitions != 0 || s.nodes.iter().any(|cell| cell.life.stays_down());
             if may_test && self.violates(s, property) {
                 set(tested);
             }
