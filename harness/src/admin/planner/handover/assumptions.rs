@@ -20,9 +20,9 @@ const VERSION: &str = "2";
 
 const PROVED: [&str; 5] = [
     "each job has one outcome",
-    "the two shards never both accept writes",
+    "among the nodes that the job names, the two shards never both accept writes",
     "if the slots move, each write that the exporting master has acknowledged has reached each node of the target's shard that the job names",
-    "no master of the source's shard answers a read once the target's shard has taken the slots",
+    "no master of the source's shard that the job names answers a read once the target's shard has taken the slots",
     "the keys from before the job are always in the data files of one of the two shards, if all their nodes have files",
 ];
 
