@@ -9,6 +9,7 @@
 //! an attempt, writes them all, and then hands in the replies one by one, or the failure that came
 //! instead.
 
+pub use crate::protocol::replaced_source::SourceClaim;
 pub use crate::shard::confirmation::may_confirm;
 
 /// One run of MIGRATE, from the first attempt to the answer.

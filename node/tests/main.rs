@@ -44,6 +44,7 @@ mod process;
 mod protection;
 mod rdb_files;
 mod released;
+mod replaced_source;
 mod replication;
 mod replication_bad_input;
 mod replication_settings;

@@ -13,7 +13,17 @@ use crate::seeded::{BY_PROOF, Caught, story_file};
 
 /// Rules without a counterexample, each with the reason and with the test that compares it with
 /// Redis.
-pub const NOT_SHOWN: [(&str, &str); 6] = [
+pub const NOT_SHOWN: [(&str, &str); 8] = [
+    (
+        "refusal_of_claim",
+        "only the hardened rules have a world for it. `slotproof check hardened-replaced-source --rules redis_7_0` \
+         prints the steps",
+    ),
+    (
+        "replicas_to_ask_before",
+        "only the hardened rules have a world for it. `slotproof check hardened-replaced-empty-source --rules redis_7_0` \
+         prints the steps",
+    ),
     (
         "awaited_claims",
         "the bug breaks no property. `slotproof check hardened-bystander --rules redis_7_0` prints the steps",

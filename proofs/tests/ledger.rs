@@ -260,6 +260,8 @@ ledger! {
         failover_moved_key: ("failover-moved-key", 0, 4_246, 27, "S6m 19"),
         hardened_moved_key: ("hardened-moved-key", 0, 93_224, 23, "") => "slow",
         failover_old_copy: ("failover-old-copy", 0, 7_872, 31, "S6m 20"),
+        hardened_replaced_source: ("hardened-replaced-source", 0, 216, 10, ""),
+        hardened_replaced_empty_source: ("hardened-replaced-empty-source", 0, 162, 10, ""),
         hardened_old_copy: ("hardened-old-copy", 0, 6_948, 23, ""),
         slow_replica_import: ("slow-replica-import", 0, 41_942, 25, ""),
         slow_replica_ask: ("slow-replica-ask", 0, 41_748, 25, ""),

@@ -31,6 +31,7 @@ const SOURCES: &[(&str, &str)] = &[
     ("protocol/election/slotless", include_str!("../protocol/election/slotless.rs")),
     ("protocol/foreign_keys", include_str!("../protocol/foreign_keys.rs")),
     ("protocol/manual_failover", include_str!("../protocol/manual_failover.rs")),
+    ("protocol/replaced_source", include_str!("../protocol/replaced_source.rs")),
     ("protocol/replica_migration", include_str!("../protocol/replica_migration.rs")),
     ("protocol/cluster_state", include_str!("../protocol/cluster_state.rs")),
     ("protocol/command", include_str!("../protocol/command.rs")),

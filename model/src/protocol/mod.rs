@@ -20,6 +20,7 @@ pub(crate) mod own_slots;
 pub(crate) mod ownership;
 pub(crate) mod publish;
 pub(crate) mod receive;
+pub(crate) mod replaced_source;
 pub(crate) mod replica_migration;
 pub(crate) mod saving;
 pub(crate) mod shard_ids;

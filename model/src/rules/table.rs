@@ -270,6 +270,12 @@ switches! {
         /// come (Valkey since 8.0, in another form). It waits only with `imports_reach_replicas`,
         /// and a wait that takes too long ends in an error.
         new_slots_reach_replicas: off on, needed world(&["H49"], "hardened-unheard-owner", "S12");
+        /// MIGRATE tells its target the config epoch at which the source owns the slot. The target
+        /// refuses the keys if it knows that the source was replaced.
+        replaced_sources_are_refused: off on, needed world(&["H93"], "hardened-replaced-source", "S6m");
+        /// Before SETSLOT MIGRATING, a master waits for a new heartbeat of each replica that does not
+        /// read its stream. So it opens no slot if such a replica has replaced it and answers.
+        sources_ask_replicas: off on, needed world(&["H93"], "hardened-replaced-empty-source", "S6m");
     }
 
     "Atomic slot migration" {

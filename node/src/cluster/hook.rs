@@ -3,6 +3,7 @@
 use std::io::ErrorKind;
 use std::rc::Rc;
 
+use slotproof_model::migrate::SourceClaim;
 use slotproof_model::migration::JobInput;
 use slotproof_model::shard::confirmation::{self, ListedReplica, Verdict, Wait};
 use slotproof_model::shard::{self, ends_wait};
@@ -258,6 +259,16 @@ impl ClusterHook for Hook {
 
     fn keys_migrated(&mut self, slot: Slot, keys: u64) {
         self.node.borrow_mut().traced(|t| t.write(Event::Migrated { slot, keys }));
+    }
+
+    fn source_claim(&self, slot: Slot) -> Option<SourceClaim> {
+        let cluster = self.node.borrow();
+        cluster.core.source_claim(slot, &cluster.config.rules)
+    }
+
+    fn refusal_of_claim(&self, claim: SourceClaim, slot: Slot) -> Option<&'static str> {
+        let cluster = self.node.borrow();
+        cluster.core.refusal_of_claim(claim, slot, &cluster.config.rules)
     }
 
     fn key_restored(&mut self, slot: Slot) {

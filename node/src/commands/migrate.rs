@@ -40,6 +40,9 @@ const LEAST_COMPRESSED: usize = 512;
 /// reads that of Valkey. The request lacks its arguments, so it changes nothing and needs no rights.
 const DIALECT_PROBE: &[u8] = b"*1\r\n$7\r\nDELIFEQ\r\n";
 
+/// A new name of the connection is sent before this request, and so after the login.
+const FIRST_KEY: Request = Request::Restore(0);
+
 /// A valid request.
 struct Order<'a> {
     host: String,
@@ -169,7 +172,7 @@ fn attempt(
     if order.needs_dialect {
         // Valkey answers nothing but NOAUTH before the login.
         let login = &[Request::Auth][..usize::from(!order.auth.is_empty())];
-        send(call, order, login, dialect, &mut client).map_err(write)?;
+        send(call, order, login, None, dialect, &mut client).map_err(write)?;
         client.write_within(DIALECT_PROBE, order.timeout).map_err(write)?;
         for _ in 0..=login.len() {
             let line = client.read_within(order.timeout, |bytes| line(bytes, MAX_LINE)).map_err(read)?;
@@ -177,8 +180,18 @@ fn attempt(
             dialect = if is_known { Dialect::Valkey } else { Dialect::Redis };
         }
     }
-    send(call, order, &requests, dialect, &mut client).map_err(write)?;
-    for _ in 0..requests.len() {
+    let claim = call.control.cluster.as_ref().and_then(|it| it.source_claim(key_slot(order.keys[0])));
+    let name = claim.map(|it| it.to_string()).unwrap_or_default();
+    let new_name = (name != socket.name).then_some(name.as_str());
+    send(call, order, &requests, new_name, dialect, &mut client).map_err(write)?;
+    for request in requests {
+        // A target that refuses the name gets the keys anyway.
+        if request == FIRST_KEY
+            && new_name.is_some()
+            && client.read_within(order.timeout, any_reply).map_err(read)?
+        {
+            socket.name.clone_from(&name);
+        }
         let (reply, speaks_resp) = client.read_within(order.timeout, status).map_err(read)?;
         let after = transfer.on_reply(reply.as_ref().copied().map_err(String::as_str));
         if !speaks_resp {
@@ -215,6 +228,26 @@ fn status(bytes: &[u8]) -> Found<(Result<(), String>, bool)> {
     }))
 }
 
+/// Reads a whole reply of at most [`MAX_LINE`] bytes, and returns whether it is no error.
+fn any_reply(bytes: &[u8]) -> Found<bool> {
+    let (mut end, mut missing) = (0, 1);
+    while missing > 0 {
+        let Some((head, len)) = line(&bytes[end..], MAX_LINE.saturating_sub(end))? else { return Ok(None) };
+        let size = head.get(1..).and_then(parse_i64).and_then(|size| usize::try_from(size).ok());
+        (end, missing) = (end + len, missing - 1);
+        match (head.first(), size) {
+            (Some(b'*' | b'$'), Some(MAX_LINE..)) => return Err(io::ErrorKind::InvalidData.into()),
+            (Some(b'*'), Some(size)) => missing += size,
+            (Some(b'$'), Some(size)) => end += size + 2,
+            _ => {}
+        }
+        if end > bytes.len() {
+            return Ok(None);
+        }
+    }
+    Ok(Some((!bytes.starts_with(b"-"), end)))
+}
+
 /// Returns the part of the target's error that the client gets.
 fn error_text(text: &[u8]) -> String {
     String::from_utf8_lossy(&text[..text.len().min(MAX_ERROR)]).into_owned()
@@ -224,6 +257,7 @@ fn send(
     call: &mut Call<'_>,
     order: &Order<'_>,
     requests: &[Request],
+    new_name: Option<&str>,
     dialect: Dialect,
     client: &mut Client<&mut BlockingConnection>,
 ) -> io::Result<()> {
@@ -234,6 +268,10 @@ fn send(
     let now = call.data.now_ms;
     let db = call.data.db();
     for request in requests {
+        if let Some(name) = new_name.filter(|_| *request == FIRST_KEY) {
+            // Unlike CLIENT SETNAME, HELLO needs no permission.
+            write_request(&mut out, ["HELLO", "2", "SETNAME", name].iter());
+        }
         match request {
             Request::Auth => write_request(&mut out, [&[&b"AUTH"[..]], &order.auth[..]].concat().iter()),
             Request::Select => write_request(&mut out, ["SELECT", digits.format(order.db)].iter()),

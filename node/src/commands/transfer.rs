@@ -1,6 +1,7 @@
 //! DUMP and RESTORE (cluster.c `dumpCommand`, `restoreCommand`).
 
 use slotproof_model::key_slot;
+use slotproof_model::migrate::SourceClaim;
 
 use super::field_expiry::propagate_expiry;
 use super::{Spec, text};
@@ -79,6 +80,13 @@ fn restore(call: &mut Call<'_>) {
     }
     // MIGRATE sends this form of the command. Its source deletes the key after the answer.
     let is_import = call.command.has(Flag::Asking);
+    if is_import
+        && let Some(claim) = SourceClaim::parse(&call.session().name)
+        && let Some(cluster) = &call.control.cluster
+        && let Some(text) = cluster.refusal_of_claim(claim, key_slot(&args[1]))
+    {
+        return call.reply.error(format!("-{text}"));
+    }
     if is_import && let Some(text) = call.import_refusal() {
         return call.reply.error(text);
     }

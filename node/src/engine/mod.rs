@@ -40,6 +40,7 @@ use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use slotproof_model::migrate::SourceClaim;
 use slotproof_model::migration::JobInput;
 use slotproof_model::shard::confirmation::{self, ListedReplica, Verdict, Wait};
 use slotproof_model::{NodeId, RouteTable, Slot};
@@ -363,6 +364,18 @@ pub trait ClusterHook {
     /// Notes that MIGRATE has deleted keys of a slot, because the target has them now.
     fn keys_migrated(&mut self, slot: Slot, keys: u64) {
         let _ = (slot, keys);
+    }
+
+    /// Returns what a MIGRATE of keys of this slot tells its target.
+    fn source_claim(&self, slot: Slot) -> Option<SourceClaim> {
+        let _ = slot;
+        None
+    }
+
+    /// Returns the error for a migrated key of this slot, if its source was replaced.
+    fn refusal_of_claim(&self, claim: SourceClaim, slot: Slot) -> Option<&'static str> {
+        let _ = (claim, slot);
+        None
     }
 
     /// Notes that RESTORE has added a key of a slot.

@@ -23,6 +23,8 @@ pub(crate) struct CachedSocket {
     pub(crate) stream: BlockingConnection,
     /// The database that the connection is on, if that is known.
     pub(crate) db: Option<i64>,
+    /// The name that the connection has at the target. It is empty at first.
+    pub(crate) name: String,
     /// The arguments of AUTH that are sent on the connection. Empty if it does not log in.
     login: Vec<Vec<u8>>,
     used: Instant,
@@ -59,7 +61,7 @@ impl SocketCache {
         }
         let stream = dialer.dial_blocking(host, port, timeout)?;
         let login = login.iter().map(|word| word.to_vec()).collect();
-        Ok(CachedSocket { stream, db: None, login, used: Instant::now() })
+        Ok(CachedSocket { stream, db: None, name: String::new(), login, used: Instant::now() })
     }
 
     pub(crate) fn put(&mut self, host: &str, port: u16, mut socket: CachedSocket) {

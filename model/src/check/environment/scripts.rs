@@ -7,11 +7,13 @@ use super::clients::{Serving, WRITE};
 use super::host::Keys;
 use crate::check::scenario::{OperatorSpec, Refusal, Scenario, ScenarioError, ScriptStep};
 use crate::config::Config;
-use crate::migrate::{AfterFailure, AfterReply, Failure, Transfer};
+use crate::migrate::{AfterFailure, AfterReply, Failure, SourceClaim, Transfer};
 use crate::migration::JobCommand;
+use crate::protocol::command::Command;
 use crate::route::{RequestKind, Route};
 use crate::shard::confirmation::may_migrate;
-use crate::types::id::NodeId;
+use crate::types::id::{Epoch, NodeId};
+use crate::types::slot::Slot;
 
 /// What an operator does next.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -162,7 +164,9 @@ pub(crate) trait Operating<K: Keys>: Serving<K> {
             Some(ScriptStep::Move { from, to, slot, replace, .. }) if can_send(from) => {
                 let keys = (0..self.key_count(s)).filter(|&key| u16::from(self.slot_of(s, key)) == slot);
                 let left = keys.filter(|&key| self.has_key(s, from, key));
-                Turn::Move(left.map(|key| Migrate { from, to, key, replace }).collect())
+                let claim = self.core(s, from).source_claim(Slot::new(slot), &self.config(s, from).rules);
+                let claimed_epoch = claim.map(|it| it.epoch);
+                Turn::Move(left.map(|key| Migrate { from, to, key, replace, claimed_epoch }).collect())
             }
             _ => Turn::Waits,
         }
@@ -172,6 +176,16 @@ pub(crate) trait Operating<K: Keys>: Serving<K> {
     fn ways_to_recover(&self, s: &Self::State, scripts: &Scripts, place: Place) -> Vec<usize> {
         let is_over = |at: &usize| matches!(self.turn(s, &scripts.lines[*at], |_| 0), Turn::WaitIsOver);
         scripts.recoveries(place).filter(is_over).collect()
+    }
+
+    /// Returns the peers whose heartbeats a node awaits before a command. Of the replicas without a
+    /// stream, only those that have become masters have news.
+    fn peers_to_ask(&self, s: &Self::State, at: usize, command: &Command) -> Vec<NodeId> {
+        let (core, rules) = (self.core(s, at), &self.config(s, at).rules);
+        let is_master = |id| self.node_named(s, &id).is_some_and(|node| self.core(s, node).is_master());
+        let mut peers = core.masters_to_ask_before(command, rules);
+        peers.extend(core.replicas_to_ask_before(command, rules, |peer| !is_master(peer.id)));
+        peers
     }
 
     /// Whether a node reads MIGRATE or RESTORE-ASKING now.
@@ -185,10 +199,21 @@ pub(crate) trait Operating<K: Keys>: Serving<K> {
         (route != Route::Serve).then_some(route)
     }
 
-    /// Returns the route with which the target refuses the key. [`Route::Serve`] stands for [`BUSY_KEY`].
-    fn refusal_of_target(&self, s: &Self::State, Migrate { to, key, replace, .. }: Migrate) -> Option<Route> {
-        let route = self.route(s, to, key, RequestKind { asking: true, ..WRITE });
-        (route != Route::Serve || self.has_key(s, to, key) && !replace).then_some(route)
+    /// Returns the route with which the target refuses the key. [`Route::Serve`] stands for
+    /// [`Self::error_of_restore`].
+    fn refusal_of_target(&self, s: &Self::State, migrate: Migrate) -> Option<Route> {
+        let route = self.route(s, migrate.to, migrate.key, RequestKind { asking: true, ..WRITE });
+        (route != Route::Serve || self.error_of_restore(s, migrate).is_some()).then_some(route)
+    }
+
+    /// Returns the error with which a target that serves the slot refuses the key, if it does.
+    fn error_of_restore(&self, s: &Self::State, migrate: Migrate) -> Option<&'static str> {
+        let Migrate { from, to, key, replace, claimed_epoch } = migrate;
+        let of_claim = claimed_epoch.and_then(|epoch| {
+            let claim = SourceClaim { node: self.core(s, from).me(), epoch };
+            self.core(s, to).refusal_of_claim(claim, self.slot_of(s, key), &self.config(s, to).rules)
+        });
+        of_claim.or((self.has_key(s, to, key) && !replace).then_some(BUSY_KEY))
     }
 }
 
@@ -201,6 +226,8 @@ pub(crate) struct Migrate {
     pub(crate) to: usize,
     pub(crate) key: usize,
     pub(crate) replace: bool,
+    /// The epoch of the [`SourceClaim`], if the source has sent one.
+    pub(crate) claimed_epoch: Option<Epoch>,
 }
 
 impl Migrate {
@@ -225,4 +252,4 @@ impl Migrate {
     }
 }
 
-pub(crate) const BUSY_KEY: &str = "BUSYKEY Target key name already exists.";
+const BUSY_KEY: &str = "BUSYKEY Target key name already exists.";

@@ -11,7 +11,7 @@ use super::run::{Event, Run, Step};
 use super::settings::{MILLI, Micros};
 use crate::check::environment::methods::*;
 use crate::check::environment::replication::held::{Acknowledgements, Follower};
-use crate::check::environment::scripts::{BUSY_KEY, Migrate, OperatorPhase, Outcome, Place, Scripts, Turn};
+use crate::check::environment::scripts::{Migrate, OperatorPhase, Outcome, Place, Scripts, Turn};
 use crate::check::random::Random;
 use crate::check::scenario::{Refusal, ScriptStep};
 use crate::effect::Reply;
@@ -196,7 +196,7 @@ impl Run<'_> {
     fn awaits_epochs(&mut self, who: usize, at: usize, input: &Input) -> bool {
         let Input::Command { command, .. } = input else { return false };
         let (now, mut waits) = (self.clock(), false);
-        for id in self.nodes[at].core.masters_to_ask_before(command, &self.nodes[at].config.rules) {
+        for id in host().peers_to_ask(self, at, command) {
             let (name, Some(master)) = (self.names.number(&id), self.position(&id)) else { continue };
             let epoch = self.nodes[master].core.myself().config_epoch;
             if let Entry::Vacant(entry) = self.operators[who].asked.entry(id) {
@@ -270,14 +270,14 @@ impl Run<'_> {
     fn begin_migrate(&mut self, who: usize, migrate: Migrate) -> Attempt {
         let Migrate { from, to, key, .. } = migrate;
         if let Some(route) = host().refusal_of_source(self, migrate) {
-            return self.refuses_key(who, from, route);
+            return self.refuses_key(who, migrate, from, route);
         }
         if !host().takes_writes(self, to) || !host().is_open(self, from, to) {
             return None;
         }
         if let Some(route) = host().refusal_of_target(self, migrate) {
             self.read_answer(migrate, false);
-            return self.refuses_key(who, to, route);
+            return self.refuses_key(who, migrate, to, route);
         }
         self.tell_cause(|run| {
             format!("{} sends {} to {} by MIGRATE", run.name(from), run.plan.keys[key].name, run.name(to))
@@ -287,9 +287,10 @@ impl Run<'_> {
         Some((Outcome::Again, self.round_trip()))
     }
 
-    fn refuses_key(&mut self, who: usize, at: usize, route: Route) -> Attempt {
+    fn refuses_key(&mut self, who: usize, migrate: Migrate, at: usize, route: Route) -> Attempt {
         let error = self.nodes[at].routes().error_text(route, false);
-        self.refused(who, error.as_deref().unwrap_or(BUSY_KEY))
+        let error = error.as_deref().or(host().error_of_restore(self, migrate));
+        self.refused(who, error.unwrap_or_default())
     }
 
     fn end_migrate(&mut self, who: usize, migrate: Migrate, mark: u64) -> Attempt {

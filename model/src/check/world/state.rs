@@ -186,6 +186,8 @@ pub(crate) struct TransferCell {
     pub(crate) key: u8,
     pub(crate) label: Label,
     pub(crate) replace: bool,
+    /// The config epoch at which the source has claimed the slot in its request.
+    pub(crate) claimed_epoch: Option<u8>,
     /// The operator that waits for the answer, or `None` if no operator waits any more.
     pub(crate) operator: Option<u8>,
     /// It is the second attempt, on a new connection.
@@ -433,7 +435,13 @@ impl Rest {
                         | u8::from(t.replace) << 4
                         | t.operator.unwrap_or(NO_OPERATOR) << 5,
                 );
-                out.push(u8::from(t.retried) | u8::from(t.unconfirmed) << 1 | u8::from(t.has_replaced) << 2);
+                out.push(
+                    u8::from(t.retried)
+                        | u8::from(t.unconfirmed) << 1
+                        | u8::from(t.has_replaced) << 2
+                        | u8::from(t.claimed_epoch.is_some()) << 3,
+                );
+                out.extend(t.claimed_epoch);
             }
         }
     }
@@ -555,6 +563,7 @@ impl Rest {
                     retried: flags & 1 == 1,
                     unconfirmed: flags & 2 == 2,
                     has_replaced: flags & 4 == 4,
+                    claimed_epoch: (flags & 8 == 8).then(|| r.byte()),
                 });
             }
         }

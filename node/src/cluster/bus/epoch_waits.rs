@@ -1,10 +1,16 @@
 //! Asks other masters for their epochs before a command
-//! ([`slotproof_model::NodeState::masters_to_ask_before`]).
+//! ([`slotproof_model::NodeState::masters_to_ask_before`]), and replicas whether they still follow
+//! ([`slotproof_model::NodeState::replicas_to_ask_before`]).
 
-use slotproof_model::{Command, NodeId};
+use slotproof_model::pace::Millis;
+use slotproof_model::{Command, NodeId, Peer};
 
 use crate::cluster::Cluster;
 use crate::engine::{Place, PongNumber, Server};
+
+/// The longest wait for a replica that this node has heard since its start. Such a replica has most
+/// likely failed, and must not stop a move for a whole node timeout.
+const HEARD_REPLICA_TIMEOUT: Millis = 1_000;
 
 impl Cluster {
     /// Returns whether a client's command has to wait for a PONG. It sends the PINGs that it has not
@@ -16,7 +22,14 @@ impl Cluster {
         command: &Command,
     ) -> bool {
         let mut waits = false;
-        for id in self.core.masters_to_ask_before(command, &self.config.rules) {
+        let has_stream = |peer: &Peer| {
+            let address = (peer.address.ip.to_string(), self.replication_port(&peer.address));
+            // After a stall, the end of a stream may still wait in its socket.
+            !server.control.is_waking()
+                && server.control.replicas().any(|(session, _)| session.replica_address() == address)
+        };
+        let replicas = self.core.replicas_to_ask_before(command, &self.config.rules, has_stream);
+        for id in self.core.masters_to_ask_before(command, &self.config.rules).into_iter().chain(replicas) {
             let awaited = match server.control.clients[client].awaited_pongs.get(&id) {
                 Some(awaited) => *awaited,
                 None => Some(self.ask_for_epoch(server, id)),
@@ -29,20 +42,24 @@ impl Cluster {
     }
 
     /// Sends a PING, and returns which PONG will answer it.
-    fn ask_for_epoch(&mut self, server: &mut Server<'_>, master: NodeId) -> PongNumber {
-        self.ping(server, master);
+    fn ask_for_epoch(&mut self, server: &mut Server<'_>, peer: NodeId) -> PongNumber {
+        self.ping(server, peer);
         // Without a connection no PING has left, and the wait must still end.
         let now = self.now();
-        self.clocks.at(master).await_pong(now);
-        let number = self.links.outbound(&master).unwrap_or(0);
+        self.clocks.at(peer).await_pong(now);
+        let number = self.links.outbound(&peer).unwrap_or(0);
         (number, self.links.get(number).map_or(0, |link| link.answered + u64::from(link.unanswered)))
     }
 
-    fn still_awaits(&mut self, master: &NodeId, pong: PongNumber) -> bool {
-        if self.clocks.of(master).is_silent(self.now(), self.node_timeout) {
+    fn still_awaits(&mut self, peer: &NodeId, pong: PongNumber) -> bool {
+        let clock = self.clocks.of(peer);
+        let is_heard_replica = clock.data_received != 0 && self.core.peer(peer).is_some_and(Peer::is_replica);
+        let timeout =
+            if is_heard_replica { self.node_timeout.min(HEARD_REPLICA_TIMEOUT) } else { self.node_timeout };
+        if clock.is_silent(self.now(), timeout) {
             return false;
         }
-        let number = self.links.outbound(master).unwrap_or(0);
+        let number = self.links.outbound(peer).unwrap_or(0);
         let Some(link) = self.links.get_mut(number) else { return true };
         // An earlier PONG may be older than the last move. Each PONG on a later connection is new.
         let is_missing = link.answered == 0 || (number, link.answered) < pong;

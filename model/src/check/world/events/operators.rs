@@ -4,7 +4,7 @@
 //! [`Scripts`]: crate::check::environment::scripts::Scripts
 
 use crate::check::environment::methods::*;
-use crate::check::environment::scripts::{BUSY_KEY, Migrate, Outcome, Place, Turn};
+use crate::check::environment::scripts::{Migrate, Outcome, Place, Turn};
 use crate::check::explore::StepKind;
 use crate::check::scenario::{FaultKind, Refusal, ScriptStep};
 use crate::check::world::events::held_replies::{Reply, TimeLimit};
@@ -18,7 +18,7 @@ use crate::check::world::{Move, World};
 use crate::input::Input;
 use crate::protocol::command::Command;
 use crate::shard::confirmation::{Phase, Verdict};
-use crate::types::id::NodeId;
+use crate::types::id::{Epoch, NodeId};
 
 impl World {
     pub(crate) fn operator_moves(&self, s: &Rest, steps: &mut Events<'_>) {
@@ -102,7 +102,7 @@ impl World {
     }
 
     fn sends_migrate(&self, s: &Rest, who: usize, line: usize, migrate: Migrate, steps: &mut Events<'_>) {
-        let Migrate { from, to, key, replace } = migrate;
+        let Migrate { from, to, key, replace, claimed_epoch } = migrate;
         let (what, mut next) = (Move::Migrate { operator: who as u8, key: Some(key as u8) }, s.next());
         if let Some(route) = self.refusal_of_source(s, migrate) {
             let step = self.command_number(who, line).into();
@@ -111,7 +111,8 @@ impl World {
             steps.add(what, StepKind::Fair, &mut next);
         } else if !s.nodes[to].life.has_ended() && self.open_both(s, from, to) {
             let (label, operator) = (s.keys[key].memory[from], Some(who as u8));
-            let sent = TransferCell { label, replace, operator, ..TransferCell::default() };
+            let claimed_epoch = claimed_epoch.and_then(|epoch| epoch.0.try_into().ok());
+            let sent = TransferCell { label, replace, claimed_epoch, operator, ..TransferCell::default() };
             next.transfers.push(TransferCell { from: from as u8, to: to as u8, key: key as u8, ..sent });
             next.operators[who].phase = OperatorPhase::Waits;
             self.finish_step(next, &[from], &[], (what, StepKind::Fair), steps);
@@ -347,7 +348,7 @@ impl World {
     /// Returns the error with which the target of a MIGRATE refuses the key, if it does.
     pub(crate) fn restore_error(&self, s: &Rest, t: TransferCell) -> Option<String> {
         let route = self.refusal_of_target(s, t.migrate())?;
-        self.error(s, t.to, route).or_else(|| Some(BUSY_KEY.into()))
+        self.error(s, t.to, route).or_else(|| self.error_of_restore(s, t.migrate()).map(Into::into))
     }
 
     pub(crate) fn command_number(&self, who: usize, at: usize) -> u16 {
@@ -358,6 +359,12 @@ impl World {
 
 impl TransferCell {
     fn migrate(self) -> Migrate {
-        Migrate { from: self.from.into(), to: self.to.into(), key: self.key.into(), replace: self.replace }
+        Migrate {
+            from: self.from.into(),
+            to: self.to.into(),
+            key: self.key.into(),
+            replace: self.replace,
+            claimed_epoch: self.claimed_epoch.map(|epoch| Epoch(epoch.into())),
+        }
     }
 }
