@@ -18,6 +18,7 @@ mod command_docs;
 mod corrections;
 mod current_data;
 mod dialling;
+mod early_messages;
 mod exhaustion;
 mod full_disk;
 mod geo;

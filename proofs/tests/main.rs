@@ -42,6 +42,7 @@ mod sets;
 mod snippets;
 mod stages;
 mod tables;
+mod unsaved_votes;
 mod walks;
 
 use std::path::{Path, PathBuf};

@@ -391,8 +391,9 @@ switches! {
         /// What SETSLOT did is durable before the command is answered, if other nodes can't restore
         /// it. In Redis it is durable only if the command raises the config epoch.
         setslot_fsyncs: off on, needed world(&["H21"], "hardened-power-loss-after-takeover", "S6");
-        /// A master makes its vote durable before it sends it (Redis since 3.2.12 and 4.0.9). If it
-        /// is off, the master can vote twice in one epoch, with a power failure in between (H27).
+        /// A master makes each vote durable (Redis since 3.2.12 and 4.0.9). If it is off, the master
+        /// can vote twice in one epoch, with a power failure in between (H27). Redis and Valkey may
+        /// still send the vote first, which a world tries with `votes_leave_early`.
         votes_are_durable: on on;
         /// A master that starts with keys of a slot that it does not own takes the slot if it has
         /// no owner, and imports it from the owner if it has one (`verifyClusterConfigWithData`,

@@ -44,7 +44,7 @@ impl Deviation {
             name: "what a node does when its disk is full",
             core: "A node that cannot write `nodes.conf` goes on. It refuses changes, and takes no \
                 new epoch",
-            servers: "Redis exits",
+            servers: "They exit, except Valkey with `best_effort_saves`, which a world can try",
             needs: "`full_disks`",
             is_met: |s| !s.faults.full_disks.is_empty(),
         },

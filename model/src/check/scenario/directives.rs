@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Scenario, ScenarioError};
 use crate::config::Config;
+use crate::rules::Product;
 
 /// Directives of some nodes. A later table overrides an earlier one.
 ///
@@ -35,6 +36,14 @@ pub struct DirectiveSpec {
     /// These nodes hold reads for as long as they pause writes, in an atomic migration or a manual
     /// failover. No server does that: the key tries a fix for stale reads. The default is false.
     pub pauses_reads: Option<bool>,
+    /// A vote of these nodes may leave before it is saved, as in Redis and Valkey if other output waits on
+    /// the connection. A crash before the node's next step then loses it. Hardened nodes ignore the key.
+    /// The default is false.
+    pub votes_leave_early: Option<bool>,
+    /// The directive `cluster-config-save-behavior best-effort`: with `full_disks`, these nodes go on as if
+    /// they had saved `nodes.conf`. Only Valkey since 9.1 has it, and other nodes ignore the key. The default
+    /// is false.
+    pub best_effort_saves: Option<bool>,
     /// A fault budget: how often these nodes together may refuse the key of a MIGRATE, as a target at its
     /// `maxmemory` does. The source keeps the key, and the operator gets an error. Each table has its own budget.
     pub refused_migrates: Option<u8>,
@@ -70,6 +79,18 @@ impl Scenario {
 
     pub(crate) fn has_long_pauses(&self, node: usize) -> bool {
         self.directive(node, |it| it.long_pauses) == Some(true)
+    }
+
+    pub(crate) fn votes_leave_early(&self, node: usize) -> bool {
+        self.directive(node, |it| it.votes_leave_early) == Some(true) && self.release_of(node).is_some()
+    }
+
+    pub(crate) fn has_best_effort_saves(&self, node: usize) -> bool {
+        self.directive(node, |it| it.best_effort_saves) == Some(true) && self.knows_best_effort_saves(node)
+    }
+
+    pub(super) fn knows_best_effort_saves(&self, node: usize) -> bool {
+        matches!(self.release_of(node), Some((Product::Valkey, version)) if version >= [9, 1, 0])
     }
 
     pub(crate) fn pauses_reads(&self, node: usize) -> bool {

@@ -13,7 +13,11 @@ impl Scenario {
 
     /// Returns the release of each node that has the rules of a real server.
     pub(super) fn releases(&self) -> impl Iterator<Item = (Product, Version)> {
-        self.nodes.iter().filter_map(|node| Rules::release_named(node.rules.as_ref().unwrap_or(&self.rules)))
+        (0..self.nodes.len()).filter_map(|node| self.release_of(node))
+    }
+
+    pub(super) fn release_of(&self, node: usize) -> Option<(Product, Version)> {
+        Rules::release_named(self.nodes[node].rules.as_ref().unwrap_or(&self.rules))
     }
 
     /// Returns a sentence for each way in which real servers may not follow the rules of this world.

@@ -179,6 +179,9 @@ impl Setup {
         };
         let scenario = &world.scenario;
         let faults = scenario.given_faults().filter(|kind| faults::Kind::of(*kind, 0, 0).is_none());
+        if (0..scenario.nodes.len()).any(|node| scenario.votes_leave_early(node)) {
+            all.push("votes that leave before they are saved".into());
+        }
         let lists = [
             ("these budgets of the world", faults.map(|kind| kind.key().to_string()).collect::<Vec<_>>()),
             (

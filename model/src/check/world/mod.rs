@@ -465,6 +465,7 @@ impl World {
                 self.take_step(s.next(), node, In::BeforeSleep, (what, StepKind::Fair), steps);
             }
             self.replica_joins(s, node, steps);
+            self.saves_vote(s, node, steps);
             if cell.saved != cell.synced {
                 let mut next = s.next();
                 next.nodes[node].synced = cell.saved;
@@ -515,6 +516,7 @@ impl World {
         if !self.land(&mut next, node, outcome) {
             return steps.cut(doing.0, doing.1, Bound::Epoch, &next);
         }
+        self.delay_save_of_vote(steps.from, &mut next, node, outcome);
         steps.wrong = outcome.wrong;
         if outcome.demotes {
             self.tried.demoted(node);

@@ -20,6 +20,7 @@ use crate::effect::{Effect, Effects, Reply, Stamp, To};
 use crate::input::{Dice, Input, Link, Receipt, Timer};
 use crate::message::{Body, GossipEntry, Header, Heartbeat, Message};
 use crate::migration::{JobEffect, JobInput, Notice};
+use crate::protocol::command::Command;
 use crate::protocol::extensions::Extensions;
 use crate::protocol::invitation::is_invitation;
 use crate::protocol::publish::LIGHT_HEADER;
@@ -365,6 +366,9 @@ impl Contents {
         shell.begin_step(&before, &input);
         let mut effects = Effects::new();
         let mut job_effects = Vec::new();
+        let is_disk_full = mask & FULL_DISK != 0;
+        let must_save = matches!(input, Input::Start | Input::Command { command: Command::SaveConfig, .. });
+        let skips_save = is_disk_full && self.best_effort_saves[at] && !must_save;
         let mut step = Stepping {
             node: &mut after,
             config,
@@ -372,7 +376,7 @@ impl Contents {
             keys: &keys,
             effects: &mut effects,
             job_effects: &mut job_effects,
-            is_disk_full: mask & FULL_DISK != 0,
+            is_disk_full: is_disk_full && !skips_save,
             unsaved: false,
             unrefined: None,
         };
@@ -390,7 +394,10 @@ impl Contents {
         if !self.streams {
             step.finish();
         }
-        let Stepping { unsaved, unrefined, .. } = step;
+        let Stepping { mut unsaved, unrefined, .. } = step;
+        if skips_save {
+            unsaved = effects.0.extract_if(.., |it| matches!(it, Effect::Persist { .. })).count() > 0;
+        }
         let asked_by = match (&input, key) {
             (Input::Receive { message, .. }, In::HandshakeRequest(_, of)) => {
                 position_of(&message.header.sender).map(|from| (from, of))

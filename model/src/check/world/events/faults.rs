@@ -295,7 +295,8 @@ impl World {
         let mut next = s.next();
         let cell = &mut next.nodes[node];
         cell.disk = Disk::Free;
-        if old.disk == Disk::Behind && self.shape.disks {
+        // Valkey does not repeat a save that has failed.
+        if old.disk == Disk::Behind && self.shape.disks && !self.contents.best_effort_saves[node] {
             cell.saved = self.contents.saved_of(self.contents.facts(old.state));
             cell.synced = cell.saved;
         }

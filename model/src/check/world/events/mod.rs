@@ -5,6 +5,7 @@ pub(super) mod absence;
 pub(super) mod addresses;
 pub(super) mod calls;
 pub(super) mod clients;
+mod early_votes;
 pub(super) mod epoch_waits;
 pub(super) mod faults;
 pub(super) mod files;

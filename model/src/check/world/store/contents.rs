@@ -113,6 +113,10 @@ pub(crate) struct Contents {
     epoch_capacity: u64,
     /// For each node, whether it is no candidate if it has not reached its master since its start.
     pub(crate) starts_outdated: Vec<bool>,
+    /// For each node, whether it sends a vote before it saves that.
+    pub(crate) votes_leave_early: Vec<bool>,
+    /// For each node, whether it ignores that a save has failed.
+    pub(crate) best_effort_saves: Vec<bool>,
     pub(crate) gossip: bool,
     pub(crate) gossip_sets: bool,
     /// Whether nodes keep offsets.
@@ -159,6 +163,8 @@ impl Contents {
                 })
                 .map(|validity| validity.is_outdated(u64::MAX))
                 .collect(),
+            votes_leave_early: (0..scenario.nodes.len()).map(|n| scenario.votes_leave_early(n)).collect(),
+            best_effort_saves: (0..scenario.nodes.len()).map(|n| scenario.has_best_effort_saves(n)).collect(),
             gossip: scenario.options.gossip,
             gossip_sets: scenario.options.gossip_sets,
             streams: scenario.streams.is_some(),

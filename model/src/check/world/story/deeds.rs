@@ -211,6 +211,12 @@ impl World {
         if matches!(step.what, Move::Parked { link, .. } if source(link) == target(link)) {
             return Some("a live replay cannot hold back a PING of a node to itself".into());
         }
+        if self.contents.votes_leave_early.contains(&true) || self.contents.best_effort_saves.contains(&true)
+        {
+            return Some(
+                "a live replay cannot bring about `votes_leave_early` or `best_effort_saves`".into(),
+            );
+        }
         if matches!(step.what, Move::Journal { restores_at: Some(_), .. }) {
             return Some("a live replay cannot restore a key from a journal".into());
         }
