@@ -3,6 +3,7 @@
 
 mod absence;
 mod abstraction;
+mod assumptions;
 mod atomic;
 mod bad_input;
 mod bad_input_seeds;

@@ -15,7 +15,7 @@ use slotproof_model::check::cards::{self, Card};
 use slotproof_model::check::language;
 use slotproof_model::check::meanings::{failure_in_words, property_as_subject, property_in_words};
 use slotproof_model::check::questions;
-use slotproof_model::check::scenario::{BUILT_IN, Deviation, Expect, Scenario};
+use slotproof_model::check::scenario::{Assumption, BUILT_IN, Deviation, Expect, Scenario};
 use slotproof_model::check::world::Standing;
 use slotproof_model::rules::Need;
 
@@ -176,7 +176,22 @@ fn by_name(subject: &str) -> Option<String> {
     };
     let of_audit = || super::audit::explain(&subject.replace(' ', "-"));
     let of_rules = || rule_set(&name).or_else(|| subject.eq_ignore_ascii_case("deviations").then(deviations));
-    numbered(subject).or_else(of_world).or_else(of_rules).or_else(of_code).or_else(of_audit)
+    let of_environment = || subject.eq_ignore_ascii_case("assumptions").then(assumptions);
+    numbered(subject)
+        .or_else(of_environment)
+        .or_else(of_world)
+        .or_else(of_rules)
+        .or_else(of_code)
+        .or_else(of_audit)
+}
+
+/// Describes what a line `ASSUMED` of a verdict can say about the environment.
+fn assumptions() -> String {
+    let entry = |it: &Assumption| {
+        format!("\n{it}\n    {}.\n    a verdict names it if the world has {}\n", it.meaning, it.needs)
+    };
+    let entries: String = Assumption::ALL.iter().map(entry).collect();
+    format!("assumptions: what a world takes for granted about its environment\n{entries}")
 }
 
 /// Describes what a line `RULES` of a verdict can name.

@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::meanings::property_in_words;
 use super::questions::Asks;
-use super::scenario::{Evidence, Scenario, ScenarioError};
+use super::scenario::{Assumption, Evidence, Scenario, ScenarioError};
 use super::world::{Extension, Findings, Judged, Standing, World};
 
 const HOLDS: Standing = Standing::NotFound(Evidence::Explored);
@@ -300,13 +300,16 @@ impl fmt::Display for Comparison {
             for note in
                 after.not_tried.iter().map(|text| ("NOT TRIED", text.clone())).chain(after.conditions())
             {
-                if !told.contains(&note) {
+                if !told.contains(&note) && !Assumption::begins(&note.1) {
                     writeln!(f, "{}: {}", note.0, note.1)?;
                     told.push(note);
                 }
             }
         }
         let [fixed, broken] = [Shift::Fixed, Shift::NewlyBroken].map(|shift| self.worlds_with(shift).len());
+        if fixed > 0 {
+            writeln!(f, "ASSUMED: the environment of each world (see `slotproof explain assumptions`)")?;
+        }
         let evidence = Evidence::totals(&Vec::from_iter(self.worlds.iter().map(|it| it.after.evidence)));
         write!(f, "worlds: {fixed} with a fix, {broken} newly broken; {evidence}")
     }

@@ -2,6 +2,7 @@
 //! expected to hold. It is written in TOML. The built-in scenarios are in `model/scenarios`, and
 //! use the language that users write.
 
+mod assumptions;
 mod bounds;
 mod built_in;
 mod changed;
@@ -34,6 +35,7 @@ use super::world::World;
 use crate::mutation::Mutation;
 use crate::rules::Rules;
 
+pub use assumptions::Assumption;
 pub(crate) use bounds::MESSAGE_MILLIS;
 pub use built_in::BUILT_IN;
 pub use classes::{Class, Evidence};

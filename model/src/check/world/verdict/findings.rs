@@ -8,7 +8,7 @@ use super::unasked::ReadResult;
 use crate::check::explore::{Explorer, Report, Verdict};
 use crate::check::meanings::property_as_subject;
 use crate::check::questions::Asks;
-use crate::check::scenario::{Evidence, Scenario};
+use crate::check::scenario::{Assumption, Evidence, Scenario};
 use crate::check::world::{Story, World};
 
 /// What a verdict says if replicas ask for votes, and none of them ever wins.
@@ -54,7 +54,8 @@ pub struct Findings {
     pub(crate) has_winner: bool,
     /// What the bounds and the choices of the scenario leave out, as far as a result depends on it.
     pub beyond_bounds: Vec<String>,
-    /// The conditions that options add to each result without a violation.
+    /// The conditions of each result without a violation: those of options, and then each [`Assumption`]
+    /// of the environment that applies.
     pub assumes: Vec<String>,
     /// The ways in which real servers may not follow the rules of this world.
     pub about_rules: Vec<String>,
@@ -188,8 +189,11 @@ fn differences(scenario: &Scenario, found: &BTreeMap<String, String>) -> Vec<Str
 }
 
 fn labelled(assumes: &[String], about_rules: &[String]) -> Vec<(&'static str, String)> {
-    let assumed = (!assumes.is_empty()).then(|| ("ASSUMED", assumes.join("; ")));
-    assumed.into_iter().chain(about_rules.iter().map(|text| ("RULES", text.clone()))).collect()
+    let lines = assumes.chunk_by(|a, b| Assumption::begins(a) == Assumption::begins(b));
+    lines
+        .map(|line| ("ASSUMED", line.join("; ")))
+        .chain(about_rules.iter().map(|text| ("RULES", text.clone())))
+        .collect()
 }
 
 impl Scenario {
@@ -206,7 +210,9 @@ impl Scenario {
         });
         let pauses = (0..self.nodes.len()).any(|node| self.pauses_reads(node));
         let pauses = pauses.then(|| "a pause holds reads too, as in no real server (`pauses_reads`)".into());
-        self.option_rows().filter_map(|row| row.assumed).chain(settles).chain(wakes).chain(pauses).collect()
+        let of_options =
+            self.option_rows().filter_map(|row| row.assumed).chain(settles).chain(wakes).chain(pauses);
+        of_options.chain(Assumption::of(self).map(ToString::to_string)).collect()
     }
 }
 
