@@ -1,7 +1,7 @@
 //! Seeded faults: rules of the protocol that are broken on purpose, inside the step. They let tests
 //! see that the checker reports such mistakes.
 
-use crate::effect::{Effect, Stamp};
+use crate::effect::{Effect, Stamp, To};
 use crate::input::Timer;
 
 /// One broken rule. It is not a version of the protocol, and no configuration file can set it. A
@@ -237,6 +237,26 @@ pub enum Mutation {
     MasterReadsTerms,
     /// A node that has loaded the journal of an import continues the stream at the place of its snapshot.
     ContinuesBehindJournal,
+    /// A node does not answer PINGs.
+    ForgetsToAnswer,
+    /// A node keeps its connection to the former address of a peer.
+    ForgetsToDisconnect,
+    /// The failure report of a replica counts like that of a master.
+    ReplicasReport,
+    /// A node notes failure reports, and never counts them.
+    NeverCountsReports,
+    /// A node that reaches exactly half of the masters calls the cluster ok.
+    HalfIsMajority,
+    /// A master votes for a replica whose master it has not marked FAIL.
+    VotesWithoutFail,
+    /// A master serves its slots while its cluster is down.
+    ServesWhileDown,
+    /// A replica serves the slots of its master as its own.
+    ReplicaServesWrites,
+    /// After ASKING a master serves any slot, also one that it does not import.
+    AskingOpensAnySlot,
+    /// A replica ignores the open slots that its master reports.
+    IgnoresOpenSlots,
 }
 
 impl Mutation {
@@ -249,6 +269,8 @@ impl Mutation {
                 | (Self::ForgetsToArm, Effect::Arm { timer: Timer::ElectionDelay, .. })
                 | (Self::ForgetsToCancel, Effect::Cancel(Timer::ManualFailoverEnds))
                 | (Self::ForgetsToTellReplicas, Effect::TellReplicas)
+                | (Self::ForgetsToAnswer, Effect::Send { to: To::SameLink, .. })
+                | (Self::ForgetsToDisconnect, Effect::Disconnect(_))
                 | (Self::ForgetsRoutes, Effect::RoutesChanged)
                 | (Self::ForgetsToReplicate, Effect::Replicate(_))
                 | (Self::ForgetsNewShard, Effect::JoinedShard)

@@ -4,7 +4,8 @@
 //! - **Switches**: `migrating_tryagain`
 //! - **Worlds**: `abort-during-ask`, `migration-2-keys`, `migration-2-keys-old`,
 //!   `migration-power-2-keys`, `migration-clients`
-//! - **Seeded faults**: `ServesWithMissingKeys` (S14), `ImportingServesWithoutAsking` (S6)
+//! - **Seeded faults**: `ServesWithMissingKeys` (S14), `ImportingServesWithoutAsking` (S6),
+//!   `ServesWhileDown` (S37), `ReplicaServesWrites` (S38), `AskingOpensAnySlot` (S39)
 //!
 //! A server does not read a [`NodeState`] for this. It uses a [`RouteTable`], which is built when
 //! the state has changed. The world uses this table and its function too.
@@ -113,7 +114,7 @@ impl NodeState {
         let owner_serves = self.state_ok && my_master.is_none();
         let closed = me.slots.words().iter().zip(open.words()).map(|(mine, open)| mine & !open);
         let served = SlotSet::from_words(closed.map(|word| if owner_serves { word } else { 0 }).collect());
-        RouteTable {
+        let table = RouteTable {
             owners: self.owners.clone(),
             me: self.my_index() as u16,
             my_master,
@@ -136,11 +137,30 @@ impl NodeState {
             endpoint: config.endpoint,
             #[cfg(feature = "check")]
             mutation: config.mutation,
-        }
+        };
+        #[cfg(feature = "check")]
+        let table = table.with_seeded_fault(self);
+        table
     }
 }
 
 impl RouteTable {
+    /// Seeds these faults into the table, so that they cost a request nothing.
+    #[cfg(feature = "check")]
+    fn with_seeded_fault(self, state: &NodeState) -> Self {
+        use crate::mutation::Mutation;
+        match self.mutation {
+            Some(Mutation::ServesWhileDown) => Self { served: state.myself().slots.clone(), ..self },
+            Some(Mutation::ReplicaServesWrites) => Self { me: self.my_master.unwrap_or(self.me), ..self },
+            Some(Mutation::AskingOpensAnySlot) => {
+                let importing = (0..state.slot_count()).map(|slot| (Slot::new(slot), state.me())).collect();
+                let open = SlotSet::from_words(self.open.words().iter().map(|_| u64::MAX).collect());
+                Self { importing, open, ..self }
+            }
+            _ => self,
+        }
+    }
+
     /// Decides where a request on `keys` goes. `slot_of` returns the slot of a key, and is called
     /// at most once for each key. `exists` returns whether a key exists on this node, and is called
     /// only if the slot is open. An expired key does not exist.

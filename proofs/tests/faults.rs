@@ -140,6 +140,31 @@ seeded_faults! {
         l6_when_pfail_stays_for_ever: "pfail-forever", "L6";
         l7_when_forget_keeps_no_blacklist: "forgets-the-blacklist", "L7";
         l8_when_a_promoted_replica_refuses_psync: "refuses-after-promotion", "L8";
+        s23_catches_forgets_to_answer: "forgets-to-answer", "S23";
+        s24_catches_forgets_the_blacklist: "forgets-the-blacklist", "S24";
+        s25_catches_forgets_to_disconnect: "forgets-to-disconnect", "S25";
+        s26_catches_no_collision_resolution: "no-collision-resolution", "S26";
+        s27_catches_claim_at_any_epoch: "claim-at-any-epoch", "S27";
+        s28_catches_moves_to_replica: "moves-to-replica", "S28";
+        s29_catches_promises_unsaved: "promises-unsaved", "S29";
+        s30_catches_pfail_forever: "pfail-forever", "S30";
+        s31_catches_replicas_report: "replicas-report", "S31";
+        s32_catches_half_is_majority: "half-is-majority", "S32";
+        s33_catches_never_asks_for_votes: "never-asks-for-votes", "S33";
+        s34_catches_votes_without_fail: "votes-without-fail", "S34";
+        s35_catches_one_vote_is_enough: "one-vote-is-enough", "S35";
+        s36_catches_starts_behind: "starts-behind", "S36";
+        s37_catches_serves_while_down: "serves-while-down", "S37";
+        s38_catches_replica_serves_writes: "replica-serves-writes", "S38";
+        s39_catches_asking_opens_any_slot: "asking-opens-any-slot", "S39";
+        s40_catches_stable_keeps_open: "stable-keeps-open", "S40";
+        s41_catches_ignores_open_slots: "ignores-open-slots", "S41";
+        s42_catches_hard_reset_keeps_name: "hard-reset-keeps-name", "S42";
+        s43_catches_stable_keeps_open_unsent: "stable-keeps-open-unsent", "S43";
+        l9_catches_half_is_majority: "half-is-majority", "L9";
+        l10_catches_never_counts_reports: "never-counts-reports", "L10";
+        l11_catches_fail_forever: "fail-forever", "L11";
+        l12_catches_ignore_meet: "ignore-meet", "L12";
     }
     consequence {
         s6_when_writes_are_not_stopped: "forgets-to-stop-writes", "S6";

@@ -16,6 +16,7 @@ mod file;
 mod jobs;
 mod kinds;
 mod node;
+mod promises;
 pub(crate) mod reads;
 mod script;
 mod servers;
@@ -134,7 +135,8 @@ pub struct Scenario {
     #[serde(default, skip_serializing_if = "is_default")]
     pub forgotten: Vec<String>,
     /// The expected result of each property: `holds` or `violated`. A property is named by its
-    /// short name (`S1`, `L2`). Properties that are not named are not checked.
+    /// short name (`S1`, `L2`). Properties that are not named are not checked. The name `promises`
+    /// stands for the promises that each node makes, from S23 to S42.
     #[serde(default, skip_serializing_if = "is_default")]
     pub expect: BTreeMap<String, Expect>,
     /// Questions whether a state can be reached.
@@ -488,7 +490,7 @@ impl core::fmt::Display for ScenarioError {
 
 impl core::error::Error for ScenarioError {}
 
-/// The names of the properties that a world can judge, without those of reads (S21 and S22).
+/// The names of the properties that a world can judge, up to S19 and L8. [`MEANINGS`](super::meanings::MEANINGS) has all.
 pub const PROPERTIES: [&str; 28] = [
     "S1", "S2", "S3", "S4", "S5", "S6", "S6m", "S7", "S8", "S9", "S10", "S11", "S12", "S13", "S14", "S15",
     "S16", "S17", "S18", "S19", "L1", "L2", "L3", "L4", "L5", "L6", "L7", "L8",
@@ -691,8 +693,9 @@ impl Scenario {
     /// Refuses a property that this world has nothing to judge with. Such a property would always
     /// hold. `replicates` says whether an operator makes a replica.
     pub(super) fn can_be_judged(&self, property: &str, replicates: bool) -> Result<(), ScenarioError> {
-        if !PROPERTIES.contains(&property) && !reads::OF_READS.contains(&property) {
-            let names = [&PROPERTIES[..], &reads::OF_READS].concat().join(", ");
+        let known = || PROPERTIES.into_iter().chain(reads::OF_READS).chain(promises::codes());
+        if !known().any(|it| it == property) {
+            let names = Vec::from_iter(known()).join(", ");
             return Err(ScenarioError(format!(
                 "expect: no property {property:?} can be judged; there are {names}"
             )));
@@ -713,7 +716,11 @@ impl Scenario {
                 "partitions that heal: use `partitions` in place of `permanent_partitions`"
             }
             "L7" if self.forgotten.is_empty() => "a node to be forgotten: the key `forgotten` names it",
-            _ => match self.lacks_for_streams(property).or_else(|| self.lacks_for_reads(property)) {
+            _ => match self
+                .lacks_for_streams(property)
+                .or_else(|| self.lacks_for_reads(property))
+                .or_else(|| self.lacks_for_detection(property))
+            {
                 Some(missing) => missing,
                 None => return Ok(()),
             },

@@ -3,7 +3,7 @@
 use crate::effect::Effect;
 use crate::input::{Delay, Timer};
 use crate::message::Header;
-use crate::protocol::step::StepContext;
+use crate::protocol::step::{StepContext, mutation};
 use crate::rules::Rules;
 use crate::state::{NodeState, Peer, Rejoin};
 use crate::types::id::NodeId;
@@ -16,6 +16,7 @@ impl NodeState {
     /// - **Source**: `clusterUpdateState` (7.0:4429)
     /// - **Switches**: `size_starts_at_one`
     /// - **Worlds**: `fd-5-minority`, `fd-4-restart`, `fd-restart-size`
+    /// - **Seeded faults**: `HalfIsMajority` (L9)
     pub(crate) fn update_cluster_state(&mut self, cx: &mut StepContext<'_>) {
         if !self.started {
             self.started = true;
@@ -33,6 +34,7 @@ impl NodeState {
             reachable += u32::from(!p.is_pfail() && !p.is_fail());
         }
         self.size = size;
+        reachable += u32::from(mutation!(cx.config, HalfIsMajority) && 2 * reachable == size);
         if reachable < size / 2 + 1 {
             ok = false;
             if self.rejoin == Rejoin::Waiting {

@@ -109,7 +109,7 @@ pub enum CommandError {
 
 /// Stands for `NO ONE` in [`Command::Replicate`], because the released type has no variant for it. It is a
 /// valid name, so [`Command::parse`] never returns it as an `Err`.
-pub(super) const NO_ONE: &str = "noone00000000000000000000000000000000000";
+pub(crate) const NO_ONE: &str = "noone00000000000000000000000000000000000";
 
 impl Command {
     /// Returns Valkey's `REPLICATE NO ONE`. A node refuses it unless it has the switch `replicate_no_one`.

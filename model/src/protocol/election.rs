@@ -303,6 +303,7 @@ impl NodeState {
     ///   `starting_masters_vote`
     /// - **Worlds**: `failover-old-epoch`, `hardened-old-epoch`, `hardened-lost-vote`,
     ///   `valkey-two-replicas`
+    /// - **Seeded faults**: `VotesWithoutFail` (S34)
     pub(crate) fn vote_asked(&mut self, candidate: &NodeId, header: &Header, cx: &mut StepContext<'_>) {
         let is_starting = self.startup_hold && !self.state_ok;
         if !self.myself().is_voting() || is_starting && !cx.config.rules.starting_masters_vote {
@@ -379,7 +380,8 @@ impl NodeState {
         }
         let replica = self.peer(candidate).filter(|p| p.is_replica()).ok_or(Denial::IsMaster)?;
         let master = replica.master.ok_or(Denial::UnknownMaster)?;
-        if !header.force_ack && !self.peer(&master).is_some_and(|m| m.is_fail()) {
+        let forced = header.force_ack || mutation!(cx.config, VotesWithoutFail);
+        if !forced && !self.peer(&master).is_some_and(|m| m.is_fail()) {
             return Err(Denial::MasterIsUp);
         }
         if cx.config.rules.second_vote_waits && self.voted_about.contains(&master) {

@@ -151,7 +151,7 @@ impl NodeState {
     /// - **Worlds**: `fd-3-crash`, `fd-slotless`, `fd-4-restart`, `hardened-slotless`,
     ///   `hardened-restart`, `fd-forgotten-voter`, `hardened-forgotten-reporter`,
     ///   `failover-replaced-reporter`, `valkey-former-voter`
-    /// - **Seeded faults**: `QuorumOneLess` (S5)
+    /// - **Seeded faults**: `QuorumOneLess` (S5), `NeverCountsReports` (L10)
     pub(crate) fn mark_failing_if_needed(&mut self, subject: usize, cx: &mut StepContext<'_>) {
         let peer = &self.peers[subject];
         if !peer.is_pfail() || peer.is_fail() {
@@ -165,7 +165,7 @@ impl NodeState {
         let mine = u32::from(self.peers[me].is_master() && counts(me));
         let majority = self.majority(cx) as u32;
         let needed = if mutation!(cx.config, QuorumOneLess) { majority - 1 } else { majority };
-        if reporters + mine < needed {
+        if reporters + mine < needed || mutation!(cx.config, NeverCountsReports) {
             return;
         }
         self.set_fail(subject, cx);

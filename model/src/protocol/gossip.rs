@@ -202,6 +202,7 @@ impl NodeState {
     /// - **Source**: `clusterProcessGossipSection` (7.0:1653)
     /// - **Switches**: `gossip_ignores_myself`, `slotless_masters_report`, `any_gossip_recounts`
     /// - **Worlds**: `fd-slotless`, `hardened-slotless`, `gossip-2-newer`, `valkey-fd-3-pause`
+    /// - **Seeded faults**: `ReplicasReport` (S31)
     fn gossip_of_known(
         &mut self,
         i: usize,
@@ -213,6 +214,7 @@ impl NodeState {
         let down = Flags::PFAIL.with(Flags::FAIL);
         let rules = cx.config.rules;
         let myself = e.node == self.me;
+        let counted = counted.or(sender.filter(|_| mutation!(cx.config, ReplicasReport)));
         if myself && rules.gossip_ignores_myself {
             return;
         }

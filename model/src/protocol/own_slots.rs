@@ -11,6 +11,7 @@
 //! - **Switches**: `replicas_know_open_slots`
 //! - **Worlds**: `failover-target`, `failover-source-open`, `hardened-target`,
 //!   `hardened-source-open`
+//! - **Seeded faults**: `IgnoresOpenSlots` (S41)
 
 use core::fmt;
 use std::collections::BTreeMap;
@@ -19,7 +20,7 @@ use crate::effect::{Effect, Stamp};
 use crate::input::{Arrival, Dice, Input, Receipt};
 use crate::note::Note;
 use crate::protocol::command::{Command, SetSlot};
-use crate::protocol::step::StepContext;
+use crate::protocol::step::{StepContext, mutation};
 use crate::rules::Rules;
 use crate::state::NodeState;
 use crate::text::nodes_conf;
@@ -221,7 +222,8 @@ impl NodeState {
                 }
             }
         }
-        if self.migrating != told.migrating || self.importing != told.importing {
+        let differs = self.migrating != told.migrating || self.importing != told.importing;
+        if differs && !mutation!(cx.config, IgnoresOpenSlots) {
             self.close_all_slots();
             let known =
                 |slot: &Slot, node: &NodeId| slot.index() < self.owners.len() && self.index(node).is_some();

@@ -221,7 +221,8 @@ impl NodeState {
 /// - **Worlds**: `failover-plain`, `hardened-target`
 /// - **Seeded faults**: `ForgetsToStopWrites` (S16), `ForgetsToResumeWrites` (S16), `ForgetsToArm` (S16),
 ///   `ForgetsToCancel` (S16), `ForgetsToTellReplicas` (S16), `ForgetsRoutes` (S16),
-///   `ForgetsToReplicate` (S16), `ForgetsNewShard` (S16), `ForgetsImportTime` (S16)
+///   `ForgetsToReplicate` (S16), `ForgetsNewShard` (S16), `ForgetsImportTime` (S16),
+///   `ForgetsToAnswer` (S23), `ForgetsToDisconnect` (S25)
 #[cfg(feature = "check")]
 fn forget_effects(config: &Config, start: usize, out: &mut Effects) {
     if let Some(mutation) = config.mutation {

@@ -5,7 +5,9 @@
 //! as a sentence.
 
 mod liveness;
+pub(crate) mod promises;
 mod safety;
+pub(crate) mod sides;
 mod steps;
 
 use std::collections::BTreeSet;

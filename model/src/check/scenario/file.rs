@@ -67,6 +67,7 @@ impl<'a> File<'a> {
 
     /// Adds to a scenario what a file of version 1 says and version 2 has no key for.
     pub(super) fn complete(&self, scenario: &mut Scenario) {
+        scenario.spell_out_promises();
         if !self.is_version_1 {
             return;
         }

@@ -46,7 +46,6 @@ mod shrink;
 mod story;
 mod streams;
 
-use crate::check::scenario::FaultKind;
 use serde::Serialize;
 
 use super::scenario::Expect;

@@ -3,6 +3,7 @@
 
 pub(super) mod executed;
 pub(super) mod jobs;
+mod promises;
 
 use std::sync::Arc;
 
@@ -207,6 +208,8 @@ pub(crate) const OF_ELECTIONS: [(&str, u8); 2] = [("S2", 32), ("S3", 64)];
 
 /// The bit that says that S16 has to judge the state after this step.
 pub(crate) const S16_APPLIES: u8 = 128;
+/// A step that breaks a promise has that bit too.
+pub(crate) const BREAKS_PROMISE: u8 = S16_APPLIES;
 
 /// The result of a node's step.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -230,6 +233,7 @@ pub(crate) struct Outcome {
     pub(crate) refused: Option<Box<str>>,
     /// The violated properties of [`WRONG`], and the bits of properties that have to judge the step.
     pub(crate) wrong: u8,
+    pub(crate) broken: promises::Broken,
     /// What the step did in an election.
     pub(crate) ballot: Option<Ballot>,
     /// The node was a master, and is a replica.
@@ -340,8 +344,10 @@ impl Contents {
 
     /// Takes the step with the protocol core.
     pub(crate) fn take(&self, actor: Actor, key: In) -> Taken {
-        let Actor { at, state, mask } = actor;
-        let config = &self.configs[at];
+        self.take_input(actor, key, self.input(actor, key), &self.configs[actor.at])
+    }
+
+    fn take_input(&self, Actor { at, state, mask }: Actor, key: In, input: Input, config: &Config) -> Taken {
         let keys = Mask { slots: &self.key_slots, mask: mask & !FULL_DISK };
         let before = Arc::clone(&self.facts(state).state);
         let mut after = match key {
@@ -357,7 +363,6 @@ impl Contents {
         after.scratch.routes_changed = false;
         after.scratch.is_from_master = matches!(key, In::Repeats(_) | In::FullSync(_));
         after.scratch.has_no_offsets = !self.streams;
-        let input = self.input(actor, key);
         let mut shell = match (key, &self.facts(state).shell.differing) {
             (In::Restart(_), _) => Executed::at_start(&after),
             (_, Some(differing)) => Executed::clone(differing),
@@ -408,9 +413,9 @@ impl Contents {
         Taken { before, input, after, effects, job_effects, unsaved, unrefined, asked_by, shell }
     }
 
-    pub(crate) fn compute(&self, actor: Actor, key: In) -> Outcome {
-        let taken = self.take(actor, key);
-        let step = taken.as_step("", &self.configs[actor.at]);
+    /// Executes the effects of a step. Also returns the shell, if it differs from what the new state implies.
+    fn execute_all(&self, taken: &Taken, config: &Config) -> (Outcome, Option<Arc<Executed>>) {
+        let step = taken.as_step("", config);
         let violated = [s4_epoch_monotone(&step), s9_no_stale_owner_serve(&step), s15_promise_kept(&step)];
         let to_judge = if s5_applies(&step) { S5_APPLIES } else { 0 };
         let mut outcome = Outcome {
@@ -432,12 +437,13 @@ impl Contents {
                 .iter()
                 .zip(&violated)
                 .fold(to_judge, |w, ((_, bit), v)| if v.is_some() { w | bit } else { w }),
-            ballot: ballot(&taken),
+            broken: Vec::new(),
+            ballot: ballot(taken),
             demotes: taken.before.is_master() && !taken.after.is_master(),
         };
         let mut shell = taken.shell.clone();
         for effect in &taken.effects.0 {
-            self.execute(effect, &taken, &mut shell, &mut outcome);
+            self.execute(effect, taken, &mut shell, &mut outcome);
         }
         for effect in &taken.job_effects {
             match effect {
@@ -449,9 +455,19 @@ impl Contents {
         if outcome.is_unrefined {
             outcome.wrong |= S10_APPLIES;
         }
-        let differing = shell.end_step(&taken.after, &self.configs[actor.at]).map(Arc::new);
+        let differing = shell.end_step(&taken.after, config).map(Arc::new);
         if differing.is_some() {
             outcome.wrong |= S16_APPLIES;
+        }
+        (outcome, differing)
+    }
+
+    pub(crate) fn compute(&self, actor: Actor, key: In) -> Outcome {
+        let (taken, config) = (self.take(actor, key), &self.configs[actor.at]);
+        let (mut outcome, differing) = self.execute_all(&taken, config);
+        outcome.broken = self.broken_promises(&self.promises, actor, key, &taken, config);
+        if !outcome.broken.is_empty() {
+            outcome.wrong |= BREAKS_PROMISE;
         }
         let old_imports =
             self.facts(actor.state).shell.old_imports & sources(&taken.after) & !stamped(&taken.effects);
@@ -726,11 +742,13 @@ impl Outcome {
     }
 
     /// Returns whether the step changes the node, its keys or its connections, or sends a message.
+    /// A step that breaks a promise by doing nothing counts too, or no search would take it.
     pub(crate) fn changes(&self, from: u32) -> bool {
         self.to != from
             || !self.sent.is_empty()
             || self.drops != 0
             || self.closed != 0
             || !self.jobs.is_empty()
+            || !self.broken.is_empty()
     }
 }

@@ -131,6 +131,9 @@ impl World {
         let mut retries: Vec<(Rank, Hop<WorldState>)> = Vec::new();
         let mut has_fair_step = false;
         self.all_hops(from, &first, &mut |hop| {
+            if self.is_omission(hop.wrong) && hop.taken.to == Some(from) {
+                return visit(hop);
+            }
             let is_retry = matches!(hop.what, Move::Job(JobStep::Retries { .. }));
             has_fair_step |= hop.taken.kind == StepKind::Fair && !is_retry;
             if matches!((hop.taken.kind, hop.what), (StepKind::Neither, Move::Timer { .. })) {

@@ -82,6 +82,11 @@ impl Stepping<'_> {
 
     pub(super) fn give_to_bus(&mut self, input: &Input) {
         self.checked(Cause::Bus(input), |it| {
+            // The stream of a master has its own entry point, which cannot fail to save.
+            let has_entry = it.config.rules.setslot_is_replicated && !it.is_disk_full;
+            if has_entry && std::mem::take(&mut it.node.scratch.is_from_master) {
+                return it.node.step_from_master(it.config, input.clone(), it.keys, it.effects);
+            }
             let save = |_: &NodeState, _| save(it.is_disk_full, &mut it.unsaved);
             it.node.step_and_save(it.config, input.clone(), it.keys, it.effects, save);
         });

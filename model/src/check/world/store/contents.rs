@@ -9,6 +9,7 @@ use super::edit::Edit;
 use super::messages::Item;
 use super::nodes_conf::NodesConf;
 use crate::check::explore::{Interner, Mix, Table};
+use crate::check::properties::promises::{OF_STEPS, Promise};
 use crate::check::scenario::Scenario;
 use crate::check::world::shell::jobs::ForJobs;
 use crate::check::world::shell::{
@@ -57,6 +58,8 @@ pub(crate) struct Facts {
     pub(crate) held_fail: u8,
     /// The table that an effect has published last.
     pub(crate) routes: RouteTable,
+    /// The promises about routes that this table breaks. They are judged at the first use.
+    pub(crate) broken_routes: OnceLock<[Option<(Slot, &'static str)>; 3]>,
     /// The slots that the node claims, as bits, and its config epoch.
     pub(crate) own: u64,
     pub(crate) epoch: Epoch,
@@ -141,6 +144,10 @@ pub(crate) struct Contents {
     pub(crate) voters: Interner<BTreeSet<NodeId>, Mix>,
     /// Whether S5 holds in a step, by the numbers of the step and of the voters.
     pub(crate) s5_holds: Table<(u32, u32), bool, Mix>,
+    /// The promises about steps that the scenario names.
+    pub(crate) promises: Vec<&'static Promise>,
+    /// What S43 has found, by the number of a content and its keys.
+    pub(crate) probed: Table<(u32, u32), Option<String>, Mix>,
 }
 
 impl Contents {
@@ -183,6 +190,8 @@ impl Contents {
             without_views: Table::new(),
             voters: Interner::new(),
             s5_holds: Table::new(),
+            promises: OF_STEPS.iter().filter(|it| scenario.expect.contains_key(it.code)).collect(),
+            probed: Table::new(),
         }
     }
 
@@ -308,6 +317,7 @@ impl Contents {
             has_todo: state.todo() != crate::state::Todo::default(),
             has_voted,
             manual: state.manual_failover(),
+            broken_routes: OnceLock::new(),
             saved: OnceLock::new(),
             own_slots: OnceLock::new(),
             state,

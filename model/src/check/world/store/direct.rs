@@ -141,6 +141,10 @@ impl Direct<'_> {
         }
         world.leave_out_unread(&mut to);
         if to == *self.from {
+            let (what, _, wrong) = event;
+            if world.is_omission(wrong) {
+                self.hand_over(world, (what, StepKind::Neither, wrong), spent, Ok(&to));
+            }
             return;
         }
         if let Some(symmetry) = self.symmetry {

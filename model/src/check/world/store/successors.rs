@@ -20,6 +20,7 @@ use crate::check::scenario::MAX_NODES;
 use crate::check::world::events::links::target;
 use crate::check::world::reduce::outdated::Listener;
 use crate::check::world::reduce::symmetry::Symmetry;
+use crate::check::world::shell::BREAKS_PROMISE;
 use crate::check::world::state::{Rest, WorldState};
 use crate::check::world::{LEFT_OUT, Move, World};
 
@@ -274,6 +275,13 @@ impl<S> Hop<S> {
 }
 
 impl World {
+    /// Returns whether a search must judge a step although it changes nothing, because a node may have broken a
+    /// promise by that. Such a step is never fair, so it does not keep a world from coming to rest.
+    #[inline]
+    pub(crate) fn is_omission(&self, wrong: u8) -> bool {
+        wrong & BREAKS_PROMISE != 0 && !self.contents.promises.is_empty()
+    }
+
     /// Returns the pair of numbers that stands for a state.
     pub(crate) fn pair_of(&self, parts: &Parts, state: &WorldState) -> Pair {
         Pair::new(
@@ -460,7 +468,7 @@ impl<V: FnMut(Hop<Pair>)> Way<'_, V> {
         }
     }
 
-    fn take(&mut self, event: Event, after: After) {
+    fn take(&mut self, mut event: Event, after: After) {
         let to = match (event.to, after.bound.map_or(Ok(after.messages), Err)) {
             (Ok(rest), Ok(messages)) => {
                 let messages = if after.may_shrink { self.hear(event, messages) } else { messages };
@@ -469,7 +477,10 @@ impl<V: FnMut(Hop<Pair>)> Way<'_, V> {
             (Err(bound), _) | (_, Err(bound)) => Err(bound),
         };
         if to == Ok(self.from) {
-            return;
+            if !self.world.is_omission(event.wrong) {
+                return;
+            }
+            event.kind = StepKind::Neither;
         }
         if let Some(budget) = event.spent {
             self.world.tried.budget_spent(budget.into());

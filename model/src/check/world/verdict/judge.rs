@@ -8,7 +8,7 @@ use super::effects::S16;
 use super::refinement::S20;
 use crate::check::environment::methods::*;
 use crate::check::explore::Property;
-use crate::check::properties::{self as named, Cluster, Copy, KeyView, NodeStep, NodeView, Violation};
+use crate::check::properties::{self as named, Cluster, Copy, KeyView, NodeStep, NodeView, Violation, sides};
 use crate::check::questions::Asks;
 use crate::check::scenario::{PROPERTIES, ProcessCommand, ScriptStep};
 use crate::check::world::events::jobs::JobStep;
@@ -31,7 +31,7 @@ type OfCluster = fn(&Cluster<'_>) -> Violation;
 const OUT_OF_ELECTIONS: &str = " (this world allows no further election: `more_elections` is spent)";
 
 /// Properties that are judged in every state in which the world can come to rest.
-const AT_REST: [(&str, OfCluster); 14] = [
+const AT_REST: [(&str, OfCluster); 18] = [
     ("S1", named::s1_epoch_owner_unique),
     ("S6", named::s6_acked_key_reachable),
     ("S6m", named::s6_acked_key_reachable),
@@ -46,6 +46,10 @@ const AT_REST: [(&str, OfCluster); 14] = [
     ("L5", named::l5_migration_clears),
     ("L6", named::l6_fail_clears),
     ("L7", named::l7_forgotten_stays_out),
+    ("L9", sides::l9_minority_stops),
+    ("L10", sides::l10_failure_detected),
+    ("L11", sides::l11_majority_serves),
+    ("L12", sides::l12_roles_converge),
 ];
 
 /// Properties that are judged in every state.
@@ -151,7 +155,7 @@ impl World {
                 })
                 .judges(S10_APPLIES),
             ),
-            _ => self.property_of_reads(name),
+            _ => Self::promise(name).or_else(|| self.property_of_reads(name)),
         }
     }
 
@@ -171,8 +175,12 @@ impl World {
         if let Some((.., property)) = of_data(name) {
             return property(self, s);
         }
-        let Some((name, property)) = AT_REST.iter().chain(&ALWAYS).find(|(n, _)| *n == name) else {
+        // A question or a property of another crate may have the code of a promise that the world does not name.
+        if !PROPERTIES.contains(&name) && !self.scenario.expect.contains_key(name) {
             return self.own_complaint(name, s);
+        }
+        let Some((name, property)) = AT_REST.iter().chain(&ALWAYS).find(|(n, _)| *n == name) else {
+            return self.broken_in_state(name, s);
         };
         self.judge(s, name, *property)
     }
@@ -206,12 +214,13 @@ impl World {
     }
 
     /// Judges a property at rest on the side of a partition that has the majority, or else on each side.
+    /// The properties of [`sides`] always judge each side.
     fn of_sides(&self, s: &Rest, all: &Cluster<'_>, name: &str, property: OfCluster) -> Violation {
         if s.partitions == 0 || !Self::is_asked_at_rest(name) {
             return of_each(all, name, property);
         }
         let sides = self.sides(s, all);
-        match sides.iter().find(|side| side.has_majority()) {
+        match sides.iter().find(|side| side.has_majority() && !sides::CODES.contains(&name)) {
             Some(side) => of_each(side, name, property),
             None => sides.iter().find_map(|side| of_each(side, name, property)),
         }
@@ -263,16 +272,17 @@ impl World {
             "S10" => self.s10(from, step, to),
             "S15" => self.each_node(from, step, to, named::s15_promise_kept),
             S20 if self.expected_refinement().is_some() => self.unrefined(from, step, to),
-            _ => self.own_step_complaint(name, from, step, to),
+            _ => self
+                .broken_in_step(name, from, step, to)
+                .or_else(|| self.own_step_complaint(name, from, step, to)),
         };
-        // The text has the protocol names of the nodes. They are replaced by the names in the
-        // scenario.
-        complaint.map(|text| {
-            let nodes = self.scenario.nodes.iter().enumerate();
-            nodes.fold(text, |text, (i, spec)| {
-                text.replace(crate::check::world::node_id(i).as_str(), &spec.name)
-            })
-        })
+        complaint.map(|text| self.in_scenario_names(text))
+    }
+
+    /// Replaces the protocol names of the nodes in a text by their names in the scenario.
+    pub(super) fn in_scenario_names(&self, text: String) -> String {
+        let nodes = self.scenario.nodes.iter().enumerate();
+        nodes.fold(text, |text, (i, spec)| text.replace(crate::check::world::node_id(i).as_str(), &spec.name))
     }
 
     /// Passes a state to `f` as a cluster.

@@ -11,6 +11,7 @@ mod jobs;
 pub(super) mod judge;
 pub(super) mod judged;
 pub(super) mod moment;
+mod promises;
 mod reads;
 mod refinement;
 mod retries;

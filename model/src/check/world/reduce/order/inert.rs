@@ -169,7 +169,7 @@ fn only_sends(outcome: &Outcome, before: u32) -> bool {
                 replicates: None,
                 joins_shard: false,
                 tells_replicas: false,
-    is_unrefined: false, jobs,
-            } if *to == before && jobs.is_empty()
+    is_unrefined: false, jobs, broken,
+            } if *to == before && broken.is_empty() && jobs.is_empty()
         )
 }

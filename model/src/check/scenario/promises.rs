@@ -1,0 +1,40 @@
+//! How `[expect]` names the promises of the protocol, and what a scenario needs for them.
+
+use super::Scenario;
+use crate::check::properties::{promises, sides};
+
+/// In `[expect]`, this name stands for the promises of each node, S23 to S42.
+const ALL: &str = "promises";
+
+/// Returns the codes that `[expect]` can name beside the released list and the properties of reads.
+pub(super) fn codes() -> impl Iterator<Item = &'static str> {
+    promises::codes().chain([promises::ANY_INPUT]).chain(sides::CODES)
+}
+
+impl Scenario {
+    /// Returns this world with the promises of each node among its properties, as `promises = "holds"` in
+    /// `[expect]` does. A promise that the world names already keeps its expected result.
+    #[must_use]
+    pub fn with_promises(mut self) -> Self {
+        self.expect.insert(ALL.into(), super::Expect::Holds);
+        self.spell_out_promises();
+        self
+    }
+
+    pub(super) fn spell_out_promises(&mut self) {
+        let Some(expect) = self.expect.remove(ALL) else { return };
+        for code in promises::codes() {
+            self.expect.entry(code.into()).or_insert(expect);
+        }
+    }
+
+    /// Returns what this world lacks for a property of failure detection.
+    pub(super) fn lacks_for_detection(&self, property: &str) -> Option<&'static str> {
+        let options = &self.options;
+        let is_coarse =
+            options.known_failures || options.pauses_below_timeout || options.suspicion_of.is_some();
+        (is_coarse && matches!(property, "L9" | "L10")).then_some(
+            "the whole failure detection: remove `known_failures`, `pauses_below_timeout` and `suspicion_of`",
+        )
+    }
+}
