@@ -8,7 +8,6 @@ use super::{Property, counterexample, print_verdicts, world};
 const CLUSTER: &str = r#"
     name = "failure-detection"
     family = "failure-detection"
-    rules = "redis_7_0"
     slots = 3
 "#;
 
@@ -39,11 +38,42 @@ fn a_majority_detects_a_failed_master() {
         state = "A.down && !(B.sees(A).fail && C.sees(A).fail)"
         at_rest = true
     "#;
-    let checker = world(CLUSTER, events, PROPERTIES).checker().spawn_bfs().join();
-    print_verdicts(&checker, PROPERTIES);
+    for (rules, states) in [("redis_7_0", 5_884), ("hardened", 5_884)] {
+        let checker = world(rules, CLUSTER, events, PROPERTIES).checker().spawn_bfs().join();
+        print_verdicts(&checker, PROPERTIES);
 
-    checker.assert_properties();
-    assert_eq!(checker.unique_state_count(), 5_884);
+        checker.assert_properties();
+        assert_eq!(checker.unique_state_count(), states);
+    }
+}
+
+#[test]
+fn a_master_that_is_cut_off_stops_serving() {
+    let events = r#"
+        about = "Failure detection: a partition cuts A off from two other masters, and may never heal."
+        stale_headers = 0
+        node = [
+            { name = "A", epoch = 1, slots = [0] },
+            { name = "B", epoch = 2, slots = [1] },
+            { name = "C", epoch = 3, slots = [2] },
+        ]
+        directives = [{ nodes = ["A"], partitions = 1, permanent_partitions = 1 }]
+        options = { most_faults = 1, clear_reports = true, fail_to_subject = false }
+        reach = [{ name = "A stops serving, and B marks it FAIL", state = "!A.cluster_ok && B.sees(A).fail" }]
+    "#;
+    let of_sides = [
+        ("a minority stops serving", "L9"),
+        ("every failure is detected", "L10"),
+        ("a cluster with all its owners serves", "L11"),
+    ];
+    let properties = [PROPERTIES, &of_sides].concat();
+    for (rules, states) in [("redis_7_0", 1_753), ("hardened", 1_753)] {
+        let checker = world(rules, CLUSTER, events, &properties).checker().spawn_bfs().join();
+        print_verdicts(&checker, &properties);
+
+        checker.assert_properties();
+        assert_eq!(checker.unique_state_count(), states);
+    }
 }
 
 /// In Redis 7.0, a master without slots counts its own suspicion, although it has no vote.
@@ -68,7 +98,7 @@ fn a_master_without_slots_makes_a_false_majority() {
         name = "A is marked FAIL while it runs"
         state = "A.up && D.sees(A).fail"
     "#;
-    let checker = world(CLUSTER, events, PROPERTIES).checker().spawn_bfs().join();
+    let checker = world("redis_7_0", CLUSTER, events, PROPERTIES).checker().spawn_bfs().join();
     print_verdicts(&checker, PROPERTIES);
 
     checker.assert_any_discovery("S5");

@@ -8,7 +8,6 @@ use super::{Property, counterexample, print_verdicts, world};
 const CLUSTER: &str = r#"
     name = "gossip"
     family = "gossip"
-    rules = "redis_7_0"
     slots = 3
     stale_headers = 1  # one heartbeat at a time can arrive after its sender has changed
     node = [
@@ -31,11 +30,13 @@ fn all_nodes_learn_of_a_new_node() {
         about = "Gossip: C joins A and B, and their messages arrive in any order."
         reach = [{ name = "B learns that C owns slot 2", state = "B.owner(2) == C" }]
     "#;
-    let checker = world(CLUSTER, events, PROPERTIES).checker().spawn_bfs().join();
-    print_verdicts(&checker, PROPERTIES);
+    for (rules, states) in [("redis_7_0", 873), ("hardened", 873)] {
+        let checker = world(rules, CLUSTER, events, PROPERTIES).checker().spawn_bfs().join();
+        print_verdicts(&checker, PROPERTIES);
 
-    checker.assert_properties();
-    assert_eq!(checker.unique_state_count(), 873);
+        checker.assert_properties();
+        assert_eq!(checker.unique_state_count(), states);
+    }
 }
 
 /// Redis 7.0 sends MEET only once. `slotproof explain H40c` describes the bug.
@@ -45,7 +46,7 @@ fn a_lost_meet_leaves_the_new_node_alone() {
         about = "Gossip: C joins A and B, and A's connection to C can break once."
         faults = { resets = { times = 1, links = ["A -> C"] } }
     "#;
-    let checker = world(CLUSTER, events, PROPERTIES).checker().spawn_bfs().join();
+    let checker = world("redis_7_0", CLUSTER, events, PROPERTIES).checker().spawn_bfs().join();
     print_verdicts(&checker, PROPERTIES);
 
     let nodes_disagree = counterexample(&checker, "L2");

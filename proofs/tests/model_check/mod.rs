@@ -1,5 +1,5 @@
 //! Claim: Stateright's own checker verifies gossip, failure detection and the SETSLOT migration in
-//! small clusters, and finds a known bug of Redis 7.0 in each.
+//! small clusters, under the node's own rules and those of Redis 7.0. It finds a known bug in each.
 //!
 //!     cargo test --test proofs model_check -- --nocapture
 //!
@@ -20,9 +20,9 @@ use stateright::{Checker, Expectation, Model};
 type Property = (&'static str, &'static str);
 
 /// Returns the world in which these events can happen to this cluster, with these properties.
-fn world(cluster: &str, events: &str, properties: &[Property]) -> World {
+fn world(rules: &str, cluster: &str, events: &str, properties: &[Property]) -> World {
     let expected: String = properties.iter().map(|(_, code)| format!("{code} = 'holds'\n")).collect();
-    let scenario = Scenario::parse(&format!("{cluster}\n{events}\n[expect]\n{expected}"));
+    let scenario = Scenario::parse(&format!("rules = '{rules}'\n{cluster}\n{events}\n[expect]\n{expected}"));
     World::new(scenario.expect("the text of a world")).expect("a world")
 }
 
@@ -43,8 +43,9 @@ fn print_verdicts(checker: &impl Checker<World>, properties: &[Property]) {
     checker.assert_no_discovery(COMPLETE);
     let world = checker.model();
     let mut text = format!(
-        "\n{}\n  {} states, explored to the end\n",
+        "\n{}\n  rules {}: {} states, explored to the end\n",
         world.scenario().about,
+        world.scenario().rules,
         checker.unique_state_count()
     );
     let mut steps = Vec::new();

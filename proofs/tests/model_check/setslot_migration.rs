@@ -8,7 +8,6 @@ use super::{Property, counterexample, print_verdicts, world};
 const CLUSTER: &str = r#"
     name = "setslot-migration"
     family = "slot-migration"
-    rules = "redis_7_0"
     slots = 4
     stale_headers = 0  # no heartbeat arrives after its sender has changed
     node = [
@@ -42,11 +41,13 @@ fn a_finished_migration_keeps_every_write() {
             "C: SETSLOT 1 NODE B",
         ]
     "#;
-    let checker = world(CLUSTER, events, PROPERTIES).checker().spawn_bfs().join();
-    print_verdicts(&checker, PROPERTIES);
+    for (rules, states) in [("redis_7_0", 2_254), ("hardened", 2_254)] {
+        let checker = world(rules, CLUSTER, events, PROPERTIES).checker().spawn_bfs().join();
+        print_verdicts(&checker, PROPERTIES);
 
-    checker.assert_properties();
-    assert_eq!(checker.unique_state_count(), 2_254);
+        checker.assert_properties();
+        assert_eq!(checker.unique_state_count(), states);
+    }
 }
 
 /// No key has been migrated, so the abort looks harmless. `slotproof explain H12` describes the bug.
@@ -62,7 +63,7 @@ fn an_aborted_migration_loses_a_write() {
             "B: SETSLOT 1 STABLE",
         ]
     "#;
-    let checker = world(CLUSTER, events, PROPERTIES).checker().spawn_bfs().join();
+    let checker = world("redis_7_0", CLUSTER, events, PROPERTIES).checker().spawn_bfs().join();
     print_verdicts(&checker, PROPERTIES);
 
     let lost_write = counterexample(&checker, "S6");
