@@ -3,10 +3,13 @@
 
 pub mod bad_input;
 pub mod counterexamples;
+pub mod grid;
+pub mod mutants;
 pub mod pages;
 pub mod rules;
 pub mod seeded;
 pub mod sets;
+pub mod situations;
 pub mod worlds;
 
 use std::sync::Arc;

@@ -16,6 +16,8 @@ mod failure_detection;
 mod faults;
 mod findings;
 mod fixes;
+mod grid;
+mod groups;
 mod guarded;
 mod handover;
 mod hazards;

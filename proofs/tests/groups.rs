@@ -1,0 +1,77 @@
+//! Claim: a partition and the loss of a host are one fault each, and a partition also cuts replication.
+
+use slotproof_model::check::scenario::Scenario;
+use slotproof_proofs::{Explored, explore};
+
+fn world(nodes: &str, rest: &str) -> Result<Scenario, String> {
+    let head = "name = 'groups'\nfamily = 'failover'\nabout = 'A group.'\nrules = 'hardened'\nstale_headers = 0\n\
+                key = [{ name = 'k', slot = 0, at = 'A' }]\nclient = [{ does = ['write'], follows = [] }]";
+    Scenario::parse(&format!("{head}\n{nodes}\n{rest}")).map_err(|error| error.0)
+}
+
+fn explored(nodes: &str, rest: &str) -> Explored {
+    let e = explore(world(nodes, rest).expect("a world"));
+    assert!(e.report.complete(), "{:?}", e.report.bounds);
+    e
+}
+
+const SHARD: &str =
+    "slots = 1\nnode = [{ name = 'A', epoch = 1, slots = [0] }, { name = 'R', replica_of = 'A' }]";
+
+/// Three masters with a replica each.
+const ORDINARY: &str = "slots = 3
+    node = [
+        { name = 'A', epoch = 1, slots = [0] }, { name = 'RA', replica_of = 'A' },
+        { name = 'B', epoch = 2, slots = [1] }, { name = 'RB', replica_of = 'B' },
+        { name = 'C', epoch = 3, slots = [2] }, { name = 'RC', replica_of = 'C' },
+    ]";
+
+#[test]
+fn a_replica_stays_behind_until_its_partition_heals() {
+    for streams in ["", "[streams]"] {
+        let stays_behind = |kind: &str| {
+            let question = "reach = [{ name = 'behind', state = 'A.copy(k) != R.copy(k)', at_rest = true }]";
+            explored(SHARD, &format!("{question}\n[[directives]]\nnodes = ['R']\n{kind} = 1\n{streams}"))
+                .steps("behind")
+                .is_some()
+        };
+        assert_eq!(["permanent_partitions", "partitions"].map(stays_behind), [true, false], "{streams}");
+    }
+}
+
+#[test]
+fn all_nodes_of_a_host_end_in_one_step() {
+    let questions = "reach = [{ name = 'both', state = 'A.down && R.down' }, \
+                     { name = 'one', state = 'A.down != R.down' }]";
+    for (kind, until_one_is_back) in [("host_crashes", Some(2)), ("host_failures", None)] {
+        let e = explored(SHARD, &format!("{questions}\n[[directives]]\nnodes = ['A', 'R']\n{kind} = 1"));
+        assert_eq!((e.steps("both"), e.steps("one")), (Some(1), until_one_is_back), "{kind}");
+    }
+}
+
+#[test]
+fn a_partition_needs_two_sides_and_the_whole_failure_detection() {
+    let error = |rest: &str| {
+        world(SHARD, &format!("[expect]\nL2 = 'holds'\n[[directives]]\npartitions = 1\n{rest}")).unwrap_err()
+    };
+    assert!(error("nodes = []").contains("at least one node"));
+    assert!(error("nodes = ['A', 'R']").contains("not all nodes"));
+    assert!(error("nodes = ['A']\n[options]\nknown_failures = true").contains("no `known_failures`"));
+}
+
+/// This is a sample of the orders of events.
+#[test]
+#[ignore = "slow"]
+fn the_ordinary_cluster_replaces_the_master_of_a_host_that_is_lost_or_cut_off() {
+    let codes =
+        ["promises", "S2", "S3", "S5", "S6m", "S12", "L1", "L2", "L4", "L6", "L9", "L10", "L11", "L12"];
+    let expected = codes.map(|code| format!("{code} = 'holds'\n")).concat();
+    for kind in ["partitions", "permanent_partitions", "host_crashes", "host_failures"] {
+        let rest = format!(
+            "reach = [{{ name = 'replaced', state = 'RA.serves(k)' }}]\n[[directives]]\nnodes = ['A', 'RB']\n{kind} = 1\n\
+             [options]\nschedules = 1\nscheduled_ends = true\nclear_reports = true\n[expect]\n{expected}"
+        );
+        let e = explored(ORDINARY, &rest);
+        assert_eq!((e.violated(), e.steps("replaced").is_some()), (Vec::new(), true), "{kind}");
+    }
+}
