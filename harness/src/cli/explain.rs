@@ -228,7 +228,7 @@ fn mentions(words: &str) -> Vec<String> {
             ends(text[..at].chars().next_back()) && ends(text[at + wanted.len()..].chars().next())
         })
     };
-    let [mut rules, mut switches, mut keys, mut numbered] = [const { Vec::new() }; 4];
+    let [mut rules, mut switches, mut keys] = [const { Vec::new() }; 3];
     for card in cards::cards() {
         if card.name != word && (is_in(&card.text) || is_in(&card.source)) {
             rules.push(format!("    {} (rule): {}", card.name, first_sentence(&card.text)));
@@ -240,11 +240,12 @@ fn mentions(words: &str) -> Vec<String> {
     for key in language::keys().into_iter().filter(|key| key.name != word && is_in(&key.text)) {
         keys.push(format!("    {} (key in {}): {}", key.name, key.place(), first_sentence(&key.text)));
     }
-    for e in entries(PROPERTIES).chain(entries(HAZARDS)).filter(|e| is_in(e.title) || is_in(e.text)) {
-        numbered.push(format!("    {}", e.label()));
-    }
+    let [properties, hazards] = [PROPERTIES, HAZARDS].map(|page| {
+        let found = entries(page).filter(|e| is_in(e.title) || is_in(e.text));
+        Vec::from_iter(found.map(|e| format!("    {}", e.label())))
+    });
     // The longest list gives way, so that no kind of entry hides the others.
-    let mut lists = [rules, switches, keys, numbered];
+    let mut lists = [rules, switches, keys, properties, hazards];
     let left = lists.iter().map(Vec::len).sum::<usize>().saturating_sub(MAX_MENTIONS);
     for _ in 0..left {
         lists.iter_mut().rev().max_by_key(|list| list.len()).map(Vec::pop);
@@ -645,6 +646,12 @@ mod tests {
         assert!(missing.is_empty(), "used, but not in docs/properties.md or docs/hazards.md: {missing:?}");
     }
 
+    fn is_judged_if_named(code: &str) -> bool {
+        let scenario = Scenario::parse(&format!("like = 'fd-3-crash'\n[expect]\n{code} = 'holds'"));
+        let world = scenario.and_then(slotproof_model::check::world::World::new);
+        world.is_ok_and(|world| world.all_properties().iter().any(|it| it.name() == code))
+    }
+
     #[test]
     fn every_entry_has_each_part() {
         for e in entries(PROPERTIES) {
@@ -654,7 +661,8 @@ mod tests {
             assert_ne!(property_in_words(e.id), e.id, "each property has a short meaning");
             // `[expect]` cannot name S20. `proofs/tests/handover.rs` shows that worlds judge it.
             // `proofs/tests/faults.rs` shows that for the properties of reads.
-            assert!(JUDGED.contains(&e.id) || ["S20", "S21", "S22"].contains(&e.id), "{} is judged", e.id);
+            let is_listed = JUDGED.contains(&e.id) || ["S20", "S21", "S22"].contains(&e.id);
+            assert!(is_listed || is_judged_if_named(e.id), "{} is judged", e.id);
         }
         for e in entries(HAZARDS) {
             for part in ["1. ", "**Breaks**", "**Affected**", "**Source**", "**Worlds**", "**Fixed by**"] {
