@@ -102,7 +102,7 @@ const LAYERS: &[Layers] = &[
     Layers {
         package: "harness",
         folder: "lab",
-        order: "ports < watchdog < launcher < proxy < random < client < cluster < gate < tools < solver < history < load < roles < takeover < timings \
+        order: "ports < watchdog < launcher < proxy < random < client < dataset < cluster < gate < tools < solver < history < load < roles < takeover < timings \
                 < conform < replay < bench < demo < torture",
         exceptions: &[],
     },
