@@ -37,6 +37,11 @@ fn a_replica_that_may_be_written_has_keys_of_its_own() {
         assert_eq!(replica.run(&format!("SET own{when} 1 PXAT {when}")), "+OK");
     }
     wait_for("they all expire", || replica.run("DBSIZE") == ":1");
+    for line in ["MULTI", "SET own 1 PX 200", "COPY own copied DB 1", "MOVE own 2", "SWAPDB 2 3"] {
+        replica.run(line);
+    }
+    assert_eq!(replica.run("EXEC").matches(":1").count(), 2);
+    wait_for("they expire in other databases", || replica.run("INFO keyspace").matches("keys=").count() == 1);
 }
 
 #[test]

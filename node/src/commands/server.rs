@@ -158,6 +158,7 @@ fn swapdb(call: &mut Call<'_>) {
         let now = call.data.now_ms;
         let (left, right) = call.data.dbs.split_at_mut(high);
         left[low].swap(&mut right[0], now);
+        call.control.replication.swap_own_expiring(low, high);
         // The data of all databases together has not changed, so this command must be propagated
         // explicitly.
         call.propagate_instead(args.iter());

@@ -234,12 +234,15 @@ impl Server<'_> {
         /// The largest number of such keys. Further ones stay until the master deletes them, or
         /// until this server is a master.
         const MOST: usize = 1 << 20;
-        let (number, own) = (self.data.selected, &mut self.control.replication.own_expiring);
-        for key in command.keys(args) {
-            let expires =
-                self.data.dbs[number].get_even_expired(key).is_some_and(|(_, expiry)| expiry.is_some());
-            if expires && own.len() < MOST {
-                own.push_back((number, key.into()));
+        let (selected, own) = (self.data.selected, &mut self.control.replication.own_expiring);
+        let crosses_databases = matches!(command.full_name, "move" | "copy");
+        for number in if crosses_databases { 0..self.data.dbs.len() } else { selected..selected + 1 } {
+            for key in command.keys(args) {
+                let expires =
+                    self.data.dbs[number].get_even_expired(key).is_some_and(|(_, expiry)| expiry.is_some());
+                if expires && own.len() < MOST {
+                    own.push_back((number, key.into()));
+                }
             }
         }
     }

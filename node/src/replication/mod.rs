@@ -160,6 +160,13 @@ impl Replication {
         self.own_expiring.len()
     }
 
+    /// Lets these keys follow SWAPDB.
+    pub(crate) fn swap_own_expiring(&mut self, first: usize, second: usize) {
+        for (number, _) in self.own_expiring.iter_mut().filter(|it| [first, second].contains(&it.0)) {
+            *number = if *number == first { second } else { first };
+        }
+    }
+
     /// The clients that are replicas.
     pub fn replicas(&self) -> &[Place] {
         &self.replicas
