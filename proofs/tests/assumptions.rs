@@ -25,12 +25,25 @@ fn each_assumption_is_named_until_its_key_drops_it() {
         let Some(keys) = assumption.dropped_by else { continue };
         let without = match keys.split('`').nth(1).expect("a key") {
             "[streams]" | "files" => assumed("", "[streams]\nfiles = 'snapshot'"),
-            "disk" => assumed(", disk = { epoch = 1 }", ""),
+            "disk" => assumed(", disk = { epoch = 1 }", "nodes = ['A']"),
             "mutation" => assumed(", mutation = 'sends_vote_twice'", ""),
-            "early_pfail" => assumed("", "early_pfail = 1"),
+            "early_pfail" => assumed("", "early_pfail = 2"),
             key => assumed("", &format!("full_disks = 1\n{all_nodes}\n{key} = true")),
         };
         assert!(!without.contains(assumption.name), "{assumption}");
+    }
+}
+
+#[test]
+fn a_key_that_drops_only_a_part_leaves_the_assumption_named() {
+    let best_effort = "[[directives]]\nnodes = ['A', 'B', 'R']\nbest_effort_saves = true";
+    for (of_node, tail, name) in [
+        (", disk = { epoch = 1 }", "", "nodes.conf survives"),
+        ("", "early_pfail = 1", "a MIGRATE ends"),
+        ("", "early_pfail = { times = 2, links = ['A -> B'] }", "a MIGRATE ends"),
+        ("", &format!("full_disks = {{ times = 1, nodes = ['R'] }}\n{best_effort}"), "ignores a failed save"),
+    ] {
+        assert!(assumed(of_node, tail).contains(name), "{of_node}{tail}");
     }
 }
 

@@ -4,7 +4,7 @@
 
 use std::fmt;
 
-use super::{DataFiles, End, ProcessCommand, Scenario, ScriptStep};
+use super::{DataFiles, End, FaultKind, ProcessCommand, Scenario, ScriptStep, link_bit};
 
 /// An assumption about disks, the network or time. `Display` prints it as a verdict does.
 #[derive(Clone, Copy, Debug)]
@@ -71,7 +71,13 @@ impl Assumption {
             meaning: "Valkey since 9.1 does with `cluster-config-save-behavior best-effort`",
             needs: "a restart of such a server",
             applies: |s| {
-                let ignores = |node| s.has_best_effort_saves(node) && !s.faults.full_disks.is_empty();
+                let accounts = s.accounts().unwrap_or_default();
+                let may_fill = |node: usize| {
+                    accounts.iter().any(|(it, times)| {
+                        it.kind == FaultKind::FullDisk && *times > 0 && it.nodes >> node & 1 == 1
+                    })
+                };
+                let ignores = |node| s.has_best_effort_saves(node) && may_fill(node);
                 restarting(s).any(|node| s.knows_best_effort_saves(node) && !ignores(node))
             },
         },
@@ -80,16 +86,15 @@ impl Assumption {
             dropped_by: Some("`disk`"),
             meaning: "The file is whole, and has all that fsync has confirmed. The key gives a node an older one",
             needs: "a restart",
-            applies: |s| s.restarts() && s.nodes.iter().all(|node| node.disk.is_none()),
+            applies: |s| restarting(s).any(|node| s.nodes[node].disk.is_none()),
         },
         Self {
             name: "a MIGRATE ends within the node timeout",
-            dropped_by: Some("`early_pfail`"),
+            dropped_by: Some("`early_pfail` for a majority"),
             meaning: "Its source is silent on the bus meanwhile, so its peers can suspect it",
             needs: "a MOVE",
             applies: |s| {
-                s.faults.early_pfail.is_empty()
-                    && s.all_steps().any(|it| matches!(it, ScriptStep::Move { .. }))
+                !majority_suspects_early(s) && s.all_steps().any(|it| matches!(it, ScriptStep::Move { .. }))
             },
         },
         Self {
@@ -133,6 +138,18 @@ fn restarting(s: &Scenario) -> impl Iterator<Item = usize> {
     let crashes = accounts.iter().filter(|(it, _)| it.kind.row().end == Some(End::Restarts));
     let nodes = crashes.fold(s.nodes_told_to(ProcessCommand::Start), |all, (it, _)| all | it.nodes);
     (0..s.nodes.len()).filter(move |node| nodes >> node & 1 == 1)
+}
+
+/// Whether enough masters can suspect any node that still runs, so that it may be replaced.
+fn majority_suspects_early(s: &Scenario) -> bool {
+    let masters = Vec::from_iter((0..s.nodes.len()).filter(|node| s.nodes[*node].replica_of.is_none()));
+    s.accounts().unwrap_or_default().iter().any(|(it, times)| {
+        let covers =
+            |from: &usize| masters.iter().all(|to| from == to || it.links & link_bit(*from, *to) != 0);
+        it.kind == FaultKind::EarlyPfail
+            && usize::from(*times) > masters.len() / 2
+            && masters.iter().all(covers)
+    })
 }
 
 fn restarts_with_keys(s: &Scenario) -> bool {
