@@ -147,3 +147,38 @@ fn a_start_that_cannot_be_set_up_refutes_nothing() -> io::Result<()> {
     assert!(text.contains("the start cannot be set up") && !text.contains("NOT do the same"), "{text}");
     Ok(())
 }
+
+/// A master accepts a write that a partition keeps from its replica. It learns of the failover after the heal.
+const PARTITION: &str = "
+name = 'partition'
+family = 'failover'
+about = 'A partition cuts a master off, and heals.'
+slots = 3
+stale_headers = 0
+node = [
+    { name = 'A', epoch = 1, slots = [0] },
+    { name = 'B', epoch = 2, slots = [1] },
+    { name = 'C', epoch = 3, slots = [2] },
+    { name = 'R', replica_of = 'A' },
+]
+key = [{ name = 'k', slot = 0, at = 'A' }]
+client = [{ does = ['write'], follows = [] }]
+directives = [{ nodes = ['A'], partitions = 1 }]
+options = { schedules = 2 }
+expect = { S6 = 'holds' }";
+
+#[test]
+#[ignore = "long: 20 s, needs Valkey 9.1"]
+fn a_partition_loses_a_write_on_real_nodes_as_in_the_model() -> io::Result<()> {
+    let Program::Compatible(server) = valkey() else { unreachable!("it is named by its path") };
+    let dir = tempfile::tempdir()?;
+    let (world, story) = (dir.path().join("world.toml"), dir.path().join("story.txt"));
+    for (rules, server) in [("hardened", &[][..]), ("valkey_9_1", &[Path::new("--server"), &server])] {
+        std::fs::write(&world, format!("rules = '{rules}'{PARTITION}"))?;
+        let checked = run(&tool().to_string_lossy(), &[Path::new("check"), &world], "", LIMIT)?;
+        std::fs::write(&story, checked.stdout)?;
+        let replayed = replay("--live --world", &[&[world.as_path(), &story], server].concat())?;
+        says(&replayed, &["The real nodes did the same."]);
+    }
+    Ok(())
+}

@@ -172,6 +172,25 @@ impl Player<'_> {
         Ok(())
     }
 
+    /// Returns a PONG with the gossip of a later one in the same epoch, in which chance has named the wanted nodes.
+    fn with_other_gossip(
+        &self,
+        n: usize,
+        letter: &Letter,
+        sent: &Frame,
+        wanted: &[NodeId],
+    ) -> Result<Frame, Trouble> {
+        let can_repeat = kind_name(letter.kind) == "pong" && self.stage.answers(self.states[n], letter.from);
+        for _ in (0..TRIES).filter(|_| can_repeat) {
+            let mut again = self.stage.pong(self.states[n], letter.from, letter.to)?;
+            if again.header.current_epoch == sent.header.current_epoch && names_only(&mut again, wanted) {
+                again.header = sent.header.clone();
+                return Ok(again);
+            }
+        }
+        Err(Trouble::Differs(format!("the heartbeat of {} names other nodes", self.name(letter.from))))
+    }
+
     /// Delivers a message that was on its way.
     pub(super) fn receive(
         &mut self,
@@ -180,6 +199,10 @@ impl Player<'_> {
         gossip: &[usize],
         stays: bool,
     ) -> Result<(), Trouble> {
+        // The real sender may have had no connection to the node that it calls failed, which ignores that.
+        if kind_name(letter.kind) == "fail" && letter.about == Some(letter.to) {
+            return Ok(self.stage.bus.fail(letter.to, letter.to, letter.from)?);
+        }
         let mut message = if letter.is_routine {
             let wanted = self.next_old_heartbeat(n, letter);
             let found = self.parked.iter().find(|(it, _)| Some(it) == wanted.as_ref());
@@ -193,10 +216,7 @@ impl Player<'_> {
         };
         let wanted = self.named_in_gossip(letter.from, letter.to, gossip);
         if !names_only(&mut message, &wanted) {
-            return Err(Trouble::Differs(format!(
-                "the heartbeat of {} names other nodes",
-                self.name(letter.from)
-            )));
+            message = self.with_other_gossip(n, letter, &message, &wanted)?;
         }
         let (from, to) = (letter.from, letter.to);
         if letter.reply {

@@ -24,10 +24,11 @@ pub(super) struct SetSlot {
 }
 
 impl Stage<'_> {
-    /// Returns the node from which a replica gets its data in a state, if both answer.
+    /// Returns the node from which a replica gets its data in a state, if both answer and reach each other.
     pub(super) fn source_of(&self, state: &WorldState, replica: usize) -> Option<usize> {
         let source = self.data.as_ref()?.leads_to(replica, self.master_of(state, replica)?);
-        (source != replica && self.answers(state, replica) && self.answers(state, source)).then_some(source)
+        let is_reached = source != replica && !self.world.separates(state, replica, source);
+        (is_reached && self.answers(state, replica) && self.answers(state, source)).then_some(source)
     }
 
     /// Lets the stream of a replica flow until it has all data of a node, on its disk too.
@@ -87,7 +88,11 @@ impl Stage<'_> {
         let follows_master = |replica: usize| {
             let source = self.source_of(state, replica)?;
             let is_usual = states[source].0.myself().is_master() && !states[replica].0.is_outdated();
+            // A sampled world may not offer the step in which a replica that is behind catches up.
+            let mut copies = (0..self.keys.len()).map(|key| self.world.copies(state, key));
             let is_usual = is_usual
+                && (self.world.scenario().options.schedules == 0
+                    || copies.all(|it| it[replica] == it[source]))
                 && match self.world.stream_progress(state, replica) {
                     Some(progress) => progress == StreamProgress::Whole,
                     // In a manual failover a replica gets the rest of the stream in a step of its own.

@@ -243,6 +243,12 @@ impl World {
         s.messages.iter().filter_map(old).collect()
     }
 
+    /// Returns whether a partition separates two nodes.
+    #[doc(hidden)]
+    pub fn separates(&self, s: &WorldState, a: usize, b: usize) -> bool {
+        self.is_split(s, a, b)
+    }
+
     /// Returns the copy of a key at each node.
     pub fn copies(&self, s: &WorldState, key: usize) -> Vec<Option<Copy>> {
         s.keys[key].memory[..self.shape.nodes].iter().map(|label| copy(*label)).collect()
