@@ -86,3 +86,11 @@ fn nodes_keep_their_promises_for_other_inputs_during_a_handover() {
         assert_eq!(explore(mutants::probed(built_in(name).with_promises())).violated(), [""; 0], "{name}");
     }
 }
+
+#[test]
+fn promises_about_steps_need_whole_steps() {
+    let text = pages::read("proofs/situations/manual-failover.toml");
+    let text = text.replace("[options]", "[options]\nsplit_before_sleep = true");
+    let refusal = Scenario::parse(&text).err().map(|it| it.to_string());
+    assert!(refusal.as_ref().is_some_and(|it| it.contains("remove `split_before_sleep`")), "{refusal:?}");
+}

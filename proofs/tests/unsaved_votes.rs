@@ -12,9 +12,13 @@ const FULL_DISK: &str = "full_disks = { times = 1, nodes = ['B'] }";
 fn votes_twice(rules: &str, directive: &str, fault: &str) -> bool {
     let text = pages::read("docs/findings/unsaved-vote/world.toml").replace("valkey_9_1", rules);
     let text = text.replace(EARLY, directive).replace("[faults]", &format!("[faults]\n{fault}"));
-    let findings = World::new(Scenario::parse(&text).expect("a scenario")).expect("a world").check(1_000_000);
+    let findings = World::new(Scenario::parse(&text).expect("a scenario").with_promises())
+        .expect("a world")
+        .check(1_000_000);
     assert_eq!(findings.evidence, Evidence::Explored);
-    findings.violation("S2").is_some()
+    let votes_twice = findings.violation("S2").is_some();
+    assert_eq!(findings.violation("S29").is_some(), votes_twice, "the promise to save first");
+    votes_twice
 }
 
 #[test]

@@ -719,7 +719,7 @@ impl Scenario {
             _ => match self
                 .lacks_for_streams(property)
                 .or_else(|| self.lacks_for_reads(property))
-                .or_else(|| self.lacks_for_detection(property))
+                .or_else(|| self.lacks_for_promise(property))
             {
                 Some(missing) => missing,
                 None => return Ok(()),

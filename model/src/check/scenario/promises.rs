@@ -28,9 +28,14 @@ impl Scenario {
         }
     }
 
-    /// Returns what this world lacks for a property of failure detection.
-    pub(super) fn lacks_for_detection(&self, property: &str) -> Option<&'static str> {
+    /// Returns what this world lacks for a promise or a property of failure detection.
+    pub(super) fn lacks_for_promise(&self, property: &str) -> Option<&'static str> {
         let options = &self.options;
+        let is_of_steps =
+            property == promises::ANY_INPUT || promises::OF_STEPS.iter().any(|it| it.code == property);
+        if is_of_steps && options.split_before_sleep {
+            return Some("whole steps of the nodes: remove `split_before_sleep`");
+        }
         let is_coarse =
             options.known_failures || options.pauses_below_timeout || options.suspicion_of.is_some();
         (is_coarse && matches!(property, "L9" | "L10")).then_some(

@@ -6,6 +6,7 @@
 use super::observed::owner;
 use super::{Kept, Observed, need};
 use crate::migration::{JobName, Notice, Outcome, Role};
+use crate::shard::Origin;
 use crate::shard::journal;
 
 pub(super) fn keeping(s: &Observed<'_>) -> Kept {
@@ -19,6 +20,11 @@ pub(super) fn keeping(s: &Observed<'_>) -> Kept {
         need(
             known.has_cluster() && !known.is_orphan(&job),
             "would not load the journal of a recorded hand-over",
+        )?;
+        // Only a write behind its end makes a journal outdated.
+        need(
+            journal::is_lacking(job, Origin::Empty.progress(), &Origin::Empty, &[]),
+            "would leave out a journal although its snapshot has no later write",
         )?;
     }
     let unknown = JobName::parse(&[b'z'; 40]);

@@ -21,6 +21,7 @@ pub(crate) mod probes;
 mod roles;
 pub(crate) mod routes;
 mod saving;
+pub(crate) mod sequences;
 mod setslot;
 mod votes;
 

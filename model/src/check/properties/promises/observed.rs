@@ -23,6 +23,8 @@ pub(crate) struct Observed<'a> {
     pub(crate) keys: &'a dyn Keyspace,
     /// The state had to be saved, but the disk is full.
     pub(crate) is_unsaved: bool,
+    /// The shell may send a vote before it has saved the state.
+    pub(crate) votes_leave_early: bool,
     /// The input is a SETSLOT or a list of open slots in the stream of a Valkey master.
     pub(crate) is_from_master: bool,
 }

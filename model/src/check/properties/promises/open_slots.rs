@@ -20,6 +20,14 @@ pub(super) fn changes(s: &Observed<'_>) -> Kept {
             "lets SETSLOT change a slot that an atomic migration exports",
         )?;
     }
+    if s.is_running() && s.claim().is_some() {
+        let is_lost = |slot| s.old.myself().slots.contains(slot) && claimer(s, slot).is_some();
+        let mut exports = s.new.jobs().iter().filter(|job| job.forwards_writes());
+        need(
+            !exports.any(|job| job.slots.iter().any(is_lost)),
+            "goes on exporting a slot that a claim has taken",
+        )?;
+    }
     if !s.is_running() || s.has_jobs() {
         return Ok(());
     }

@@ -153,7 +153,7 @@ fn entry(peer: &Peer, flags: Flags) -> GossipEntry {
     GossipEntry { node: peer.id, address: peer.address.clone(), flags, ping_sent: 0, pong_received: 1 }
 }
 
-fn heartbeat(kind: Heartbeat, gossip: Vec<GossipEntry>) -> Body {
+pub(super) fn heartbeat(kind: Heartbeat, gossip: Vec<GossipEntry>) -> Body {
     Body::Heartbeat { kind, gossip, hostname: None }
 }
 
@@ -171,13 +171,13 @@ fn report(state: &NodeState, master: &Peer) -> Input {
 }
 
 /// A peer that is as the probed node has recorded it.
-struct Sender<'a> {
+pub(super) struct Sender<'a> {
     state: &'a NodeState,
     header: Header,
 }
 
 impl<'a> Sender<'a> {
-    fn new(state: &'a NodeState, peer: &Peer) -> Self {
+    pub(super) fn new(state: &'a NodeState, peer: &Peer) -> Self {
         let claimer = peer.master.and_then(|id| state.peer(&id)).unwrap_or(peer);
         let header = Header {
             sender: peer.id,
@@ -195,7 +195,7 @@ impl<'a> Sender<'a> {
         Self { state, header }
     }
 
-    fn sends(&self, body: Body, change: impl FnOnce(&mut Header)) -> Input {
+    pub(super) fn sends(&self, body: Body, change: impl FnOnce(&mut Header)) -> Input {
         let mut header = self.header.clone();
         change(&mut header);
         received(Message { header, body })

@@ -8,6 +8,8 @@ use crate::message::Body;
 use crate::protocol::command::{Command, SetSlot};
 
 pub(super) fn saves_first(s: &Observed<'_>) -> Kept {
+    let votes = || s.sent().any(|(_, it)| it.body == Body::AuthAck);
+    need(!(s.votes_leave_early && votes()), "sends its vote before it saves it")?;
     if !s.is_running() || s.has_jobs() {
         return Ok(());
     }

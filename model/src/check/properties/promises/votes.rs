@@ -7,6 +7,7 @@ use super::{Kept, Observed, need};
 use crate::effect::To;
 use crate::input::Timer;
 use crate::message::Body;
+use crate::protocol::command::Command;
 use crate::state::{ManualFailover, Stage};
 
 pub(super) fn granting(s: &Observed<'_>) -> Kept {
@@ -36,7 +37,9 @@ pub(super) fn granting(s: &Observed<'_>) -> Kept {
     let leaves_slots = header.slots.is_empty()
         && failed
             .is_some_and(|p| !p.is_master() || p.slots.iter().any(|slot| !old.not_claiming.contains(slot)));
-    let is_repeated = old.voted_for == Some(candidate.id) && epoch == old.last_vote_epoch();
+    // A candidate that has become a master has used its vote.
+    let is_repeated =
+        candidate.is_replica() && old.voted_for == Some(candidate.id) && epoch == old.last_vote_epoch();
     let conditions = [
         (old.myself().is_voting(), "votes although it is no master with slots"),
         (rules.starting_masters_vote || old.state_ok || !old.startup_hold, "votes right after its start"),
@@ -114,6 +117,10 @@ pub(super) fn taking_over(s: &Observed<'_>) -> Kept {
     need(
         !s.new.replaced_slotless || s.new.myself().is_master(),
         "is a replica, and says that it has replaced a master",
+    )?;
+    need(
+        !s.new.replaced_slotless || !matches!(s.accepted(), Some(Command::Reset { .. })),
+        "was reset, and says that it has replaced a master",
     )?;
     let Some(former) = master(s.old).filter(|_| s.replaces_master()) else { return Ok(()) };
     let (me, rules) = (s.new.myself(), s.rules());

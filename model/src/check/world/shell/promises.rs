@@ -5,7 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use super::{In, Mask, Taken, node_id};
 use crate::check::meanings::property_in_words;
 use crate::check::properties::promises::probes::{self, Probe};
-use crate::check::properties::promises::{OF_STEPS, Observed, Promise};
+use crate::check::properties::promises::{OF_STEPS, Observed, Promise, sequences};
 use crate::check::scenario::MAX_NODES;
 use crate::check::world::state::{Actor, FULL_DISK};
 use crate::check::world::store::contents::Contents;
@@ -35,6 +35,7 @@ impl Contents {
             effects: &taken.effects.0,
             keys: &Mask { slots: &self.key_slots, mask: actor.mask & !FULL_DISK },
             is_unsaved: taken.unsaved,
+            votes_leave_early: self.votes_leave_early[actor.at],
             is_from_master: matches!(key, In::Repeats(_) | In::FullSync(_)),
         };
         promises.iter().filter_map(|it| Some((it.code, it.judge(&step).err()?))).collect()
@@ -48,6 +49,7 @@ impl Contents {
             let (other, with_other) = probes::with_other_settings(&facts.state, config, stranger);
             (probes::all(&facts.state, stranger).iter().find_map(|it| self.probe(actor, it, config)))
                 .or_else(|| with_other.iter().find_map(|it| self.probe(actor, it, &other)))
+                .or_else(|| sequences::first_failure(&facts.state, config, stranger))
                 .or_else(|| {
                     probes::gossip_names_all(&facts.state, config)
                         .and(probes::data_ages_in_time())
