@@ -73,6 +73,18 @@ fn bench_compares_a_reshard_with_the_program_of_a_server() -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "long: 120 s, needs Redis 8.8"]
+fn bench_compares_a_rebalance_of_mixed_data() -> io::Result<()> {
+    let Program::Compatible(path) = redis_8() else { unreachable!("a peer has a path") };
+    let small = "bench --reshard --mixed --rounds 1 --keys 16384 --json --against".split(' ');
+    let words = Vec::from_iter(small.chain(path.to_str()));
+    let out = run(&tool().to_string_lossy(), &words, "", Duration::from_secs(1800))?.success()?;
+    let report: Value = serde_json::from_str(&out.stdout)?;
+    assert_eq!(["slots", "keys_in_slot"].map(|name| report["rows"][0][name].clone()), [4096, 1], "{report}");
+    Ok(())
+}
+
+#[test]
 #[ignore = "slow"]
 fn bench_measures_requests_over_tls() -> io::Result<()> {
     let certificates = Certificates::new();

@@ -29,6 +29,10 @@ pub(crate) struct Bench {
     /// 200000) in slots of 10000, and --slots slots of 10 keys.
     #[arg(long, requires = "against", conflicts_with_all = ["atomic", "requests", "svg", "tls", "sweep"])]
     reshard: bool,
+    /// Let --reshard measure a rebalance that gives 4096 slots to a fourth shard. The cluster has --keys keys like
+    /// those of applications: each type, expiries, a few large keys and one crowded hash tag.
+    #[arg(long, requires = "reshard", conflicts_with = "slots")]
+    mixed: bool,
     /// Measure only SET and GET, over TLS. The servers get this certificate and this key.
     #[arg(long, num_args = 2, value_names = ["CERT", "KEY"], conflicts_with = "atomic", action = clap::ArgAction::Set)]
     tls: Vec<PathBuf>,
@@ -79,9 +83,12 @@ fn all(args: &Bench) -> io::Result<()> {
         contestants.push(Contestant::compatible(program)?);
     }
     if args.reshard {
-        let sizes = (args.rounds, args.keys, args.slots);
-        let report =
-            reshard::compare(&std::env::current_exe()?, &contestants[1..], sizes, |text| out::passing(text))?;
+        let (tool, servers, told) =
+            (std::env::current_exe()?, &contestants[1..], |text: &str| out::passing(text));
+        let report = match args.mixed {
+            true => reshard::compare_rebalance(&tool, servers, (args.rounds, args.keys), told)?,
+            false => reshard::compare(&tool, servers, (args.rounds, args.keys, args.slots), told)?,
+        };
         out::passed();
         match args.json {
             true => out::line(serde_json::to_string_pretty(&report)?),

@@ -1,4 +1,4 @@
-//! Measures `slotproof cluster reshard` beside `--cluster reshard` of a server's own program, both with
+//! Measures `slotproof cluster reshard` and `rebalance` beside those of a server's own program, both with
 //! their default options.
 //!
 //! Each node announces a relay. So the requests of the programs, MIGRATE and replication all have the
@@ -10,11 +10,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use serde::Serialize;
+use slotproof_model::SLOTS;
 
 use super::moves::{fill, tags};
 use super::{Contestant, median, relay};
 use crate::admin::resp::{Connection, Value};
+use crate::lab::client::Client;
 use crate::lab::cluster::{Cluster, Node, PATIENCE, Program};
+use crate::lab::dataset::DataSet;
 use crate::lab::ports::ReservedPort;
 use crate::lab::proxy::Proxy;
 use crate::lab::tools::{self, cli_name};
@@ -46,7 +49,7 @@ pub struct Row {
     pub server: Contestant,
     /// The number of slots that move.
     pub slots: u16,
-    /// The number of keys in each of them.
+    /// The number of keys in each of them. For a rebalance it is the rounded mean.
     pub keys_in_slot: u64,
     /// The measured round trip through a relay, in milliseconds.
     pub round_trip_ms: f64,
@@ -75,25 +78,46 @@ pub fn compare(
     tool: &Path,
     servers: &[Contestant],
     (rounds, keys, small_slots): (u32, u64, u16),
-    mut told: impl FnMut(&str),
+    told: impl FnMut(&str),
 ) -> io::Result<Report> {
     let full_slots = u16::try_from(keys / FULL).unwrap_or(MAX_SLOTS);
+    let tasks = [(full_slots, FULL), (small_slots, SMALL)]
+        .map(|(slots, keys_in_slot)| Task::Reshard { slots: slots.clamp(1, MAX_SLOTS), keys_in_slot });
+    measure_all(tool, servers, rounds, &tasks, told)
+}
+
+/// Like [`compare`], for a rebalance that fills a fourth shard. The cluster has `keys` keys of mixed types.
+#[doc(hidden)]
+pub fn compare_rebalance(
+    tool: &Path,
+    servers: &[Contestant],
+    (rounds, keys): (u32, u64),
+    told: impl FnMut(&str),
+) -> io::Result<Report> {
+    measure_all(tool, servers, rounds, &[Task::Rebalance(DataSet(keys as usize))], told)
+}
+
+fn measure_all(
+    tool: &Path,
+    servers: &[Contestant],
+    rounds: u32,
+    tasks: &[Task],
+    mut told: impl FnMut(&str),
+) -> io::Result<Report> {
     let mut rows = Vec::new();
     for server in servers {
         let Program::Compatible(path) = &server.program else { continue };
         let cli = path.with_file_name(cli_name(path));
-        for (slots, keys_in_slot) in [(full_slots, FULL), (small_slots, SMALL)] {
-            let (slots, mut trips, mut times) =
-                (slots.clamp(1, MAX_SLOTS), Vec::new(), [Vec::new(), Vec::new()]);
+        for &task in tasks {
+            let (slots, mut keys_in_slot) = (task.slots(), 0);
+            let (mut trips, mut times) = (Vec::new(), [Vec::new(), Vec::new()]);
             for round in 1..=rounds {
                 for (at, mover) in [Mover::Tool(tool.into()), Mover::Cli(cli.clone())].iter().enumerate() {
-                    told(&format!(
-                        "round {round} of {rounds}: {}, slots of {keys_in_slot} keys",
-                        server.name
-                    ));
-                    let stage = Stage::start(&server.program, slots, keys_in_slot)?;
+                    told(&format!("round {round} of {rounds}: {}, {slots} slots", server.name));
+                    let stage = Stage::start(&server.program, task)?;
                     trips.push(stage.round_trip_ms()?);
-                    times[at].push(stage.measure(mover, slots, u64::from(slots) * keys_in_slot)?);
+                    times[at].push(stage.measure(mover)?);
+                    keys_in_slot = (count_keys(stage.target())? + u64::from(slots / 2)) / u64::from(slots);
                 }
             }
             let [tool, program] = times.map(|all| Times {
@@ -118,8 +142,27 @@ enum Mover {
     Cli(PathBuf),
 }
 
-/// Three masters with a replica each. The first one has the keys, and the second one gets them.
+#[derive(Clone, Copy)]
+enum Task {
+    /// The first master has these strings, and the second one gets them.
+    Reshard { slots: u16, keys_in_slot: u64 },
+    /// An empty master gets its share of this data.
+    Rebalance(DataSet),
+}
+
+impl Task {
+    fn slots(self) -> u16 {
+        if let Self::Reshard { slots, .. } = self { slots } else { SLOTS / self.shards() as u16 }
+    }
+
+    fn shards(self) -> usize {
+        MASTERS + usize::from(matches!(self, Self::Rebalance(_)))
+    }
+}
+
+/// The masters of a task, with a replica each.
 struct Stage {
+    task: Task,
     cluster: Cluster,
     relays: Vec<(Proxy, ReservedPort)>,
 }
@@ -129,11 +172,11 @@ fn count_keys(node: &Node) -> io::Result<u64> {
 }
 
 impl Stage {
-    fn start(program: &Program, slots: u16, keys_in_slot: u64) -> io::Result<Self> {
+    fn start(program: &Program, task: Task) -> io::Result<Self> {
         let mut cluster =
             Cluster::new(&["--repl-diskless-sync-delay", "0", "--cluster-node-timeout", "15000"], false)?;
         let mut relays = Vec::new();
-        for at in 0..2 * MASTERS {
+        for at in 0..2 * task.shards() {
             let [front, bus] = ReservedPort::for_node()?;
             cluster.add_stopped(program)?;
             let node = &mut cluster.nodes[at];
@@ -142,24 +185,33 @@ impl Stage {
             relays.push((relay::serve(Proxy::listen_at(front)?, node.port, ROUND_TRIP), bus));
         }
         cluster.form(MASTERS)?;
-        let (masters, replicas) = cluster.nodes.split_at(MASTERS);
+        let (masters, replicas) = cluster.nodes.split_at(task.shards());
         for (master, replica) in masters.iter().zip(replicas) {
             replica.ask(&format!("CLUSTER REPLICATE {}", master.id()?))?;
         }
-        let mut source = masters[0].connect()?;
-        tags(slots).values().try_for_each(|tag| fill(&mut source, tag, keys_in_slot))?;
+        match task {
+            Task::Reshard { slots, keys_in_slot } => {
+                let mut source = masters[0].connect()?;
+                tags(slots).values().try_for_each(|tag| fill(&mut source, tag, keys_in_slot))?;
+            }
+            Task::Rebalance(data) => data.write(&mut Client::new(&[masters[0].address()])?)?,
+        }
         let is_linked = |node: &Node| {
             Ok(node.ask("INFO replication")?.text().is_some_and(|it| it.contains("link_status:up")))
         };
         let knows_replicas =
-            |node: &Node| Ok(node.view()?.iter().filter(|it| it.master == "-").count() == MASTERS);
+            |node: &Node| Ok(node.view()?.iter().filter(|it| it.master == "-").count() == task.shards());
         cluster.wait("each replica has the keys of its master", |all| {
             let are_linked = replicas.iter().map(is_linked).collect::<io::Result<Vec<_>>>()?;
             Ok(!are_linked.contains(&false)
                 && count_keys(&replicas[0])? == count_keys(&masters[0])?
                 && all.all(knows_replicas)?)
         })?;
-        Ok(Self { cluster, relays })
+        Ok(Self { task, cluster, relays })
+    }
+
+    fn target(&self) -> &Node {
+        &self.cluster.nodes[if matches!(self.task, Task::Rebalance(_)) { MASTERS } else { 1 }]
     }
 
     fn entry(&self) -> String {
@@ -175,18 +227,20 @@ impl Stage {
         Ok(median(&(0..51).map(&mut measure).collect::<io::Result<Vec<_>>>()?))
     }
 
-    fn measure(&self, mover: &Mover, slots: u16, keys: u64) -> io::Result<Times> {
-        let [source, target] = [0, 1].map(|at| &self.cluster.nodes[at]);
+    fn measure(&self, mover: &Mover) -> io::Result<Times> {
+        let (source, target) = (&self.cluster.nodes[0], self.target());
         let (program, family) = match mover {
             Mover::Tool(path) => (path, "cluster"),
             Mover::Cli(path) => (path, "--cluster"),
         };
-        let line = format!(
-            "{family} reshard {} --cluster-from {} --cluster-to {} --cluster-slots {slots} --cluster-yes",
-            self.entry(),
-            source.id()?,
-            target.id()?
-        );
+        let (entry, from, to) = (self.entry(), source.id()?, target.id()?);
+        let task = match self.task {
+            Task::Reshard { slots, .. } => {
+                format!("reshard {entry} --cluster-from {from} --cluster-to {to} --cluster-slots {slots}")
+            }
+            Task::Rebalance(_) => format!("rebalance {entry} --cluster-use-empty-masters"),
+        };
+        let line = format!("{family} {task} --cluster-yes");
         let (has_ended, mut watcher) = (AtomicBool::new(false), target.connect()?);
         let begun = Instant::now();
         let (ended, command, first_key) = std::thread::scope(|scope| {
@@ -205,14 +259,25 @@ impl Stage {
             (ended, command, first_key.join().unwrap_or_default())
         });
         ended?.success()?;
-        match [count_keys(source)?, count_keys(target)?] {
-            [0, moved] if moved == keys => Ok(Times {
-                command: command.as_secs_f64(),
-                moving: command.saturating_sub(first_key).max(PAUSE).as_secs_f64(),
-            }),
-            [_, moved] => {
-                Err(io::Error::other(format!("{} has moved {moved} of {keys} keys", program.display())))
+        self.verify().map_err(|e| io::Error::other(format!("after {}, {e}", program.display())))?;
+        Ok(Times {
+            command: command.as_secs_f64(),
+            moving: command.saturating_sub(first_key).max(PAUSE).as_secs_f64(),
+        })
+    }
+
+    fn verify(&self) -> io::Result<()> {
+        let moved = count_keys(self.target())?;
+        let has_moved = match self.task {
+            Task::Reshard { slots, keys_in_slot } => {
+                count_keys(&self.cluster.nodes[0])? == 0 && moved == u64::from(slots) * keys_in_slot
             }
-        }
+            Task::Rebalance(data) => {
+                self.cluster.wait_settled()?;
+                data.verify(&mut Client::new(&[self.entry()])?)?;
+                moved > 0
+            }
+        };
+        if has_moved { Ok(()) } else { Err(io::Error::other(format!("the target has {moved} keys"))) }
     }
 }
