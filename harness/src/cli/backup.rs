@@ -9,6 +9,7 @@ use slotproof::admin::manager::Console;
 use slotproof::admin::reshard::Access;
 
 use super::changes::{SlotList, slot_ranges};
+use super::entry::NoQuestion;
 
 #[derive(Args, Debug)]
 pub(super) struct Backup {
@@ -18,9 +19,8 @@ pub(super) struct Backup {
     /// Directory of the backup. For a restore it may also have plain or gzipped dumps, or be one dump.
     #[arg(value_name = "DIR")]
     directory: PathBuf,
-    /// Has no effect, because no question is asked.
-    #[arg(long = "yes", alias = "cluster-yes", hide = true)]
-    _yes: bool,
+    #[command(flatten)]
+    _yes: NoQuestion,
 }
 
 #[derive(Args, Debug)]

@@ -12,7 +12,7 @@ use slotproof::admin::operate;
 use super::backup::{Backup, Restore};
 use super::changes::{Discarding, Fixing, Promotion, Rebalancing, Resharding, Role};
 use super::console::{INTERRUPTED, Terminal};
-use super::entry::{Entry, Login};
+use super::entry::{Entry, Login, NoQuestion};
 use super::replace::Replace;
 use super::{next, out};
 
@@ -79,6 +79,8 @@ enum Command {
         entry: String,
         #[command(flatten)]
         role: Role,
+        #[command(flatten)]
+        _yes: NoQuestion,
     },
     /// Remove a node without slots from a cluster.
     DelNode {
@@ -88,6 +90,8 @@ enum Command {
         words: Vec<String>,
         #[command(flatten)]
         discarding: Discarding,
+        #[command(flatten)]
+        _yes: NoQuestion,
     },
     /// Move slots to a node. Asks for --from, --to and --slots if they are missing.
     Reshard {
@@ -121,6 +125,8 @@ enum Command {
         at: Entry,
         #[command(flatten)]
         how: Promotion,
+        #[command(flatten)]
+        _yes: NoQuestion,
     },
     /// Put a new node in the place of a master or a replica, while clients write. If it was interrupted, the
     /// same command finishes it.
@@ -190,10 +196,10 @@ fn work(console: &mut Terminal, args: &Cluster) -> io::Result<()> {
             manager::check(console, &at.address(), &access, *search_multiple_owners)
         }
         Command::Info { at } => manager::info(console, &at.address(), &access),
-        Command::AddNode { node, entry, role } => {
+        Command::AddNode { node, entry, role, .. } => {
             operate::add_node(console, &role.wanted(node, entry), &access)
         }
-        Command::DelNode { words, discarding } => match &words[..] {
+        Command::DelNode { words, discarding, .. } => match &words[..] {
             [entry @ .., node] => {
                 operate::del_node_with(console, &entry.join(":"), node, &access, &discarding.options())
             }
@@ -218,7 +224,7 @@ fn work(console: &mut Terminal, args: &Cluster) -> io::Result<()> {
             let (options, how) = how.options();
             operate::fix_with(console, &at.address(), &access, &options, &how)
         }
-        Command::Failover { at, how } => {
+        Command::Failover { at, how, .. } => {
             operate::failover_with(console, &at.address(), how.way(), &access, &how.discarding.options())
         }
         Command::Replace(wanted) => {

@@ -104,6 +104,14 @@ pub(super) struct Entry {
     entry: Vec<String>,
 }
 
+// A script can pass `--yes` to each command that changes a cluster.
+#[derive(Args, Debug)]
+pub(super) struct NoQuestion {
+    /// Has no effect, because no question is asked.
+    #[arg(long = "yes", alias = "cluster-yes", hide = true)]
+    _yes: bool,
+}
+
 impl Entry {
     /// Returns the address as `host:port`.
     pub(super) fn address(&self) -> String {
