@@ -57,3 +57,4 @@ mod sweep;
 mod tls;
 mod unfinished;
 mod verdicts;
+mod week;

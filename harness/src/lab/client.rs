@@ -81,6 +81,9 @@ impl Answer {
 /// A request: its key, and its words.
 pub type Request = (Vec<u8>, Vec<Vec<u8>>);
 
+/// Adds requests to the output of a connection, and returns their number.
+type Push<'a> = &'a dyn Fn(&mut Connection) -> usize;
+
 /// What to do with a request after an error reply.
 enum Next {
     Elsewhere { node: usize, asking: bool },
@@ -159,6 +162,24 @@ impl Client {
 
     /// Executes a request about `key` at the node that serves this key.
     pub fn call<A: AsRef<[u8]>>(&mut self, key: &[u8], words: &[A]) -> Answer {
+        self.route(key, &|connection| {
+            connection.push(words);
+            1
+        })
+    }
+
+    /// Like [`Self::call`], for requests between MULTI and EXEC. The reply is that of EXEC.
+    #[doc(hidden)]
+    pub fn transaction(&mut self, key: &[u8], requests: &[&[&str]]) -> Answer {
+        self.route(key, &|connection| {
+            connection.push(&["MULTI"]);
+            requests.iter().for_each(|words| connection.push(words));
+            connection.push(&["EXEC"]);
+            requests.len() + 2
+        })
+    }
+
+    fn route(&mut self, key: &[u8], push: Push<'_>) -> Answer {
         let slot = key_slot(key).index();
         let until = Instant::now() + PATIENCE;
         let (mut node, mut asking) = (self.owners[slot].unwrap_or(0), false);
@@ -166,7 +187,7 @@ impl Client {
         loop {
             let (error, next) = match self.connection(node) {
                 Err(e) => (e.to_string(), Next::Later),
-                Ok(connection) => match exchange(connection, words, asking) {
+                Ok(connection) => match exchange(connection, push, asking) {
                     Err(e) => {
                         self.connections.remove(&node);
                         return Answer::Unknown(e.to_string());
@@ -295,17 +316,24 @@ impl Client {
     }
 }
 
-/// Sends one request, after ASKING if `asking` is set, and returns its reply.
-fn exchange<A: AsRef<[u8]>>(connection: &mut Connection, words: &[A], asking: bool) -> io::Result<Value> {
+/// Sends requests, after ASKING if `asking` is set. Returns the first error reply, or else the last reply.
+fn exchange(connection: &mut Connection, push: Push<'_>, asking: bool) -> io::Result<Value> {
     if asking {
         connection.push(&["ASKING"]);
     }
-    connection.push(words);
+    let count = push(connection);
     connection.flush()?;
     if asking {
         connection.read()?;
     }
-    connection.read()
+    let mut reply = connection.read()?;
+    for _ in 1..count {
+        let next = connection.read()?;
+        if !matches!(reply, Value::Error(_)) {
+            reply = next;
+        }
+    }
+    Ok(reply)
 }
 
 /// Reads one range of CLUSTER SLOTS: its first slot, its last slot, and the address of its owner.
