@@ -476,3 +476,15 @@ fn redis_loads_what_redis_cli_has_fetched() {
         assert!(differ.is_empty(), "{options:?}: {differ:?}");
     }
 }
+
+#[test]
+fn no_write_follows_a_dump_that_was_asked_for_alone() {
+    let server = TestServer::start(&["--repl-diskless-sync-delay", "0"]);
+    let (_replica, mut client) = (server.played_replica(), server.client());
+    // The sockets can't hold this dump, so the next write comes before its end.
+    assert_eq!(client.run("CONFIG SET rdbcompression no"), "+OK");
+    assert_eq!(client.run("SETRANGE large 15999999 x"), ":16000000");
+    let taker = Taker::start(server.port);
+    assert_eq!(client.run("SET later write"), "+OK");
+    assert!(taker.finish().is_some());
+}

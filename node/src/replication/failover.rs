@@ -4,7 +4,6 @@
 //! they wait only until a time limit. Then the master asks the replica with `PSYNC ... FAILOVER` to
 //! become the master, and follows it.
 
-use super::Stage;
 use crate::engine::{Pause, Place, Server};
 
 /// A failover that is under way.
@@ -97,7 +96,7 @@ impl Server<'_> {
                 let client =
                     self.find_replica(address).ok_or("FAILOVER target HOST and PORT is not a replica.")?;
                 let replica = self.control.clients[client].replica.as_ref();
-                if replica.is_none_or(|replica| replica.stage != Stage::Online) {
+                if replica.is_none_or(|replica| !replica.is_online()) {
                     return Err("FAILOVER target replica is not online.");
                 }
                 let (host, port) = address;
@@ -128,7 +127,7 @@ impl Server<'_> {
         }
         let has_all = |&place: &Place| {
             let replica = self.control.clients[place].replica.as_ref();
-            replica.is_some_and(|r| r.stage == Stage::Online && r.acknowledged == position)
+            replica.is_some_and(|r| r.is_online() && r.acknowledged == position)
         };
         let found = match &failover.target {
             Some(address) => self.find_replica(address).filter(has_all),

@@ -85,9 +85,10 @@ impl Replica {
         }
     }
 
-    /// Whether it takes the stream.
+    /// Whether it takes the stream. A client that wants only a dump never does: it finds the end of
+    /// the dump only if nothing follows, and it is no copy of later writes.
     pub fn is_online(&self) -> bool {
-        self.stage == Stage::Online
+        self.stage == Stage::Online && !self.only_dump
     }
 
     /// Returns the position from which it needs the stream. `None` if it does not need the stream
@@ -102,7 +103,9 @@ impl Replication {
     pub(crate) fn next_for<'a>(&'a self, replica: &Replica) -> impl Iterator<Item = &'a [u8]> + use<'a> {
         let (source, position) = match replica.stage {
             Stage::TakesDump => (self.dump.as_ref().map(|dump| &dump.pieces), replica.dump_taken),
-            Stage::Online if !replica.awaits_ack => (self.backlog.as_ref(), replica.position),
+            Stage::Online if replica.is_online() && !replica.awaits_ack => {
+                (self.backlog.as_ref(), replica.position)
+            }
             Stage::Waiting | Stage::Online => (None, 0),
         };
         source.into_iter().flat_map(move |source| source.pieces(position))
@@ -210,9 +213,8 @@ impl Control {
     pub fn good_replicas(&self, now_ms: i64) -> Option<i64> {
         let least = self.config.int(key::MIN_REPLICAS_TO_WRITE);
         let lag = self.config.int(key::MIN_REPLICAS_MAX_LAG);
-        let is_good = |replica: &Replica| {
-            replica.stage == Stage::Online && now_ms / 1000 - replica.heard_ms / 1000 <= lag
-        };
+        let is_good =
+            |replica: &Replica| replica.is_online() && now_ms / 1000 - replica.heard_ms / 1000 <= lag;
         (least > 0 && lag > 0).then(|| self.replicas().filter(|(_, replica)| is_good(replica)).count() as i64)
     }
 }

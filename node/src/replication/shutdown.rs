@@ -3,14 +3,14 @@
 
 use std::time::Duration;
 
-use super::{Stage, with_server};
+use super::with_server;
 use crate::config::key;
 use crate::engine::{Control, Pause, Shared};
 
 impl Control {
     /// Returns how many replicas take the stream, and how many of them have repeated all of it.
     fn replicas_in_sync(&self) -> (usize, usize) {
-        let online = self.replicas().filter(|(_, replica)| replica.stage == Stage::Online);
+        let online = self.replicas().filter(|(_, replica)| replica.is_online());
         let offset = self.replication_offset();
         online.fold((0, 0), |(all, in_sync), (_, replica)| {
             (all + 1, in_sync + usize::from(replica.acknowledged >= offset))

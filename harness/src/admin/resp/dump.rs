@@ -15,7 +15,7 @@ impl Connection {
         self.flush()?;
         loop {
             self.stream.get_mut().next_reply();
-            if self.arrived()?[0] != b'\n' {
+            if arrived(&mut self.stream)?[0] != b'\n' {
                 break;
             }
             self.stream.consume(1);
@@ -26,19 +26,12 @@ impl Connection {
             return Err(io::Error::other(error));
         }
         if let Some(mark) = line.strip_prefix("$EOF:").filter(|mark| mark.len() == MARK) {
-            let mut held = Vec::new();
-            while held != mark.as_bytes() {
-                let before = held.len();
-                held.extend_from_slice(self.arrived()?);
-                self.stream.consume(held.len() - before);
-                take(held.drain(..held.len().saturating_sub(MARK)).as_slice())?;
-            }
-            return Ok(());
+            return read_to_mark(&mut self.stream, mark.as_bytes(), take);
         }
         let mut left: u64 =
             line.strip_prefix('$').and_then(|size| size.parse().ok()).ok_or_else(|| bad("no dump"))?;
         while left > 0 {
-            let piece = self.arrived()?;
+            let piece = arrived(&mut self.stream)?;
             let len = piece.len().min(usize::try_from(left).unwrap_or(usize::MAX));
             take(&piece[..len])?;
             self.stream.consume(len);
@@ -46,11 +39,47 @@ impl Connection {
         }
         Ok(())
     }
+}
 
-    /// Returns at least one byte, without consuming it.
-    fn arrived(&mut self) -> io::Result<&[u8]> {
-        Some(self.stream.fill_buf()?)
-            .filter(|bytes| !bytes.is_empty())
-            .ok_or(io::ErrorKind::UnexpectedEof.into())
+/// Passes on the bytes before the mark. Nodes of Slotproof 0.1.2 send writes after it.
+fn read_to_mark(
+    stream: &mut dyn BufRead,
+    mark: &[u8],
+    take: &mut dyn FnMut(&[u8]) -> io::Result<()>,
+) -> io::Result<()> {
+    let mut held = Vec::new();
+    loop {
+        let before = held.len();
+        held.extend_from_slice(arrived(stream)?);
+        stream.consume(held.len() - before);
+        if let Some(end) = memchr::memmem::find(&held, mark) {
+            return take(&held[..end]);
+        }
+        take(held.drain(..held.len().saturating_sub(MARK)).as_slice())?;
+    }
+}
+
+/// Returns at least one byte, without consuming it.
+fn arrived(stream: &mut dyn BufRead) -> io::Result<&[u8]> {
+    Some(stream.fill_buf()?).filter(|bytes| !bytes.is_empty()).ok_or(io::ErrorKind::UnexpectedEof.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_dump_ends_at_its_mark_whatever_follows() -> io::Result<()> {
+        let mark = "0123456789abcdefghij".repeat(2);
+        let dump = format!("REDIS{}.", &mark[..MARK - 1]);
+        for (rest, piece) in
+            ["", "*1\r\n$4\r\nPING\r\n"].into_iter().flat_map(|it| (1..100).map(move |n| (it, n)))
+        {
+            let (sent, mut taken) = (format!("{dump}{mark}{rest}"), Vec::new());
+            let mut stream = io::BufReader::with_capacity(piece, sent.as_bytes());
+            read_to_mark(&mut stream, mark.as_bytes(), &mut |bytes| io::Write::write_all(&mut taken, bytes))?;
+            assert_eq!(taken, dump.as_bytes(), "in pieces of {piece} bytes");
+        }
+        Ok(())
     }
 }
