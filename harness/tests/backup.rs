@@ -1,5 +1,6 @@
 //! Tests of `cluster backup` and `cluster restore`.
 
+mod copies;
 mod plain;
 
 use std::path::{Path, PathBuf};

@@ -19,6 +19,7 @@ mod lua;
 pub mod memory;
 pub mod net;
 pub mod observe;
+pub mod offline;
 pub mod persistence;
 mod process;
 pub mod rdb;

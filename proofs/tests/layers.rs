@@ -58,7 +58,7 @@ const LAYERS: &[Layers] = &[
         package: "node",
         folder: "",
         order: "seeded < disk < memory < resp < data < rdb < acl < config < observe < process < trace < net < io_threads < lua < engine \
-                < persistence replication < released < clients < commands < cluster < run",
+                < persistence replication < released < clients < commands < cluster < offline run",
         // The engine holds the state of persistence and replication, and calls them at these places.
         // The last two keep released paths.
         exceptions: &[
@@ -83,7 +83,7 @@ const LAYERS: &[Layers] = &[
     Layers {
         package: "node",
         folder: "cluster",
-        order: "settings < recorded < files < admission < bus handover < step < migration < show < hook",
+        order: "settings < offline recorded < files < admission < bus handover < step < migration < show < hook",
         exceptions: &[],
     },
     Layers {

@@ -15,7 +15,8 @@ pub(super) struct Backup {
     /// A node of the cluster: host:port, or a URL such as rediss://user:password@host:port.
     #[arg(value_name = "HOST:PORT")]
     entry: String,
-    /// Directory of the backup. For a restore it may also have plain or gzipped dumps, or be one dump.
+    /// Directory of the backup. For a restore it may also have copies of data directories, dumps or
+    /// append-only files, or be one such file.
     #[arg(value_name = "DIR")]
     directory: PathBuf,
     /// Has no effect, because no question is asked.
@@ -38,6 +39,10 @@ pub(super) struct Restore {
     /// has deleted since the backup comes back.
     #[arg(long)]
     keep_existing: bool,
+    /// Restore only the append-only files in the directory (yes), or only its dumps (no). By default a
+    /// server's append-only files count, unless its dump is known to be newer.
+    #[arg(long, value_name = "yes|no", value_parser = ["yes", "no"])]
+    appendonly: Option<String>,
 }
 
 impl Backup {
@@ -52,6 +57,7 @@ impl Restore {
         options.skip_misplaced = self.skip_misplaced;
         options.slots = self.ranges.clone().map(|list| list.0);
         options.keep_existing = self.keep_existing;
+        options.appendonly = self.appendonly.as_ref().map(|word| word == "yes");
         restore(console, &self.backup.entry, access, &self.backup.directory, &options)
     }
 }

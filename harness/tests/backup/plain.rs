@@ -42,15 +42,6 @@ fn a_dump_that_is_missing_damaged_or_there_twice_is_refused() -> io::Result<()> 
 }
 
 #[test]
-fn a_dump_beside_the_journal_of_an_import_is_refused() {
-    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../node/tests/released/0.1.2/import");
-    for path in ["", "/target", "/target/dump.rdb"] {
-        refused(&["restore", "no address", &format!("{folder}{path}")], "it has keys of a hand-over");
-    }
-    refused(&["restore", "no address", &format!("{folder}/source")], "is not an address");
-}
-
-#[test]
 #[ignore = "slow"]
 fn the_dumps_of_a_cluster_and_of_a_single_server_are_restored() -> io::Result<()> {
     let (cluster, directory) = (formed(&slotproof(), 3, &[])?, TempDir::new()?);

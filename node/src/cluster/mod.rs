@@ -11,6 +11,7 @@ mod files;
 mod handover;
 mod hook;
 mod migration;
+mod offline;
 mod recorded;
 mod settings;
 mod show;
@@ -44,6 +45,7 @@ use bus::links::Links;
 use files::persist::NodesConf;
 use files::reports::Reports;
 use hook::Hook;
+pub(crate) use offline::SavedCore;
 use settings::{Adjust, announces_address, bus_port, core_config};
 use step::JobQueue;
 

@@ -76,7 +76,7 @@ pub use outbox::Outbox;
 pub use propagate::{PropagatedWrites, Propagation};
 pub use pubsub::{PubSub, Topic};
 pub(crate) use reclaim::reclaim;
-pub(crate) use repeat::{MAX_REPEATED_STRING, selected_by};
+pub(crate) use repeat::{MAX_REPEATED_STRING, Offline, selected_by};
 pub use scripts::{Function, Libraries, Library, RestorePolicy, RunningFunction, Script, Scripts};
 pub(crate) use session::PongNumber;
 pub use session::{Close, DumpContents, Handshake, ReplyMode, Session, Subscriptions, Watch};
@@ -160,6 +160,8 @@ pub struct Control {
     pub cluster: Option<Box<dyn ClusterHook>>,
     /// What atomic migrations of slots need.
     pub(crate) moves: Moves,
+    /// Present if the engine only reads data files for another program.
+    pub(crate) offline: Option<Offline>,
     standstill: Standstill,
     /// 40 random hexadecimal digits, new at each start.
     pub run_id: String,
@@ -501,6 +503,7 @@ impl Engine {
             routes: None,
             cluster: None,
             moves: Moves::default(),
+            offline: None,
             standstill: Standstill::default(),
             run_id: random_hex(),
             replication: Replication::default(),

@@ -274,7 +274,8 @@ impl Server<'_> {
 
     /// Notes what the files say about an import. After the start the jobs know better.
     pub(crate) fn note_loaded_notice(&mut self, notice: Notice) {
-        if self.control.cluster.as_ref().is_some_and(|cluster| !cluster.has_joined()) {
+        let is_starting = self.control.cluster.as_ref().is_some_and(|cluster| !cluster.has_joined());
+        if is_starting || self.control.offline.is_some() {
             notice.load_into(&mut self.control.moves.imports);
         }
     }

@@ -19,7 +19,7 @@ use crate::disk;
 use crate::engine::{Command, Flag, Server};
 use crate::rdb::crc64;
 use crate::resp::{Args, write_request};
-pub(crate) use load::load_journals;
+pub(crate) use load::{load_found_journals, load_journals};
 
 /// A journal of version 1 has only the writes that follow a snapshot with the import.
 const VERSION: u64 = 2;
@@ -37,7 +37,7 @@ pub(crate) struct Journals {
     /// The imports whose journals this start may load.
     pub(crate) recorded: Vec<(JobName, SlotSet)>,
     pub(crate) known: journal::Known,
-    files: BTreeMap<JobName, PathBuf>,
+    pub(crate) files: BTreeMap<JobName, PathBuf>,
     /// Those that are being written.
     pub(crate) open: BTreeMap<JobName, Journal>,
 }

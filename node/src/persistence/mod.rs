@@ -22,10 +22,10 @@ pub(crate) mod version;
 mod writing;
 
 pub use appending::Aof;
-pub(crate) use appending::{Requests, RewriteOutcome, load_aof, write_gathered};
+pub(crate) use appending::{Requests, RewriteOutcome, load_aof, load_aof_parts, write_gathered};
 pub(crate) use barrier::{Barrier, DataFiles, Waiter};
 pub use dump::{Dump, DumpStep};
-pub(crate) use journal::{Journals, load_journals};
+pub(crate) use journal::{Journals, load_found_journals, load_journals};
 pub(crate) use loading::{LOADING, load_at_start};
 pub use loading::{Loading, load_rdb};
 pub(crate) use locks::{InUse, NameLocks};

@@ -86,7 +86,8 @@ impl RdbLoad {
     /// Begins a file.
     pub fn new(server: &Server<'_>, rules: LoadRules) -> Self {
         let checksum = server.control.config.yes(key::RDBCHECKSUM);
-        let reader = RdbReader::new(server.data.encoding_limits, checksum);
+        let max_value = server.control.offline.as_ref().map_or(usize::MAX, |it| it.max_memory / 2);
+        let reader = RdbReader::new(server.data.encoding_limits, checksum).with_max_value(max_value);
         Self {
             reader,
             rules,
@@ -138,6 +139,9 @@ impl RdbLoad {
                 Item::End => {
                     let streams = self.reader.idempotent_streams();
                     if streams > 0 && !self.rules.only_checks {
+                        if let Some(offline) = &mut server.control.offline {
+                            offline.omissions.push(format!("the idempotent producers of {streams} streams"));
+                        }
                         server.control.log.warning(&format!(
                             "Streams with idempotent producers (XADD with IDMP) in the file: {streams}. Their \
                              entries are loaded, but this server refuses such requests of clients"
@@ -150,6 +154,7 @@ impl RdbLoad {
                 item => {
                     let bad = |why| BadFile { offset, why };
                     server.load_item(item, &mut self.loaded, self.rules).map_err(bad)?;
+                    server.control.require_offline_room().map_err(bad)?;
                     owed += delay;
                 }
             }

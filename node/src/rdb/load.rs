@@ -257,6 +257,9 @@ pub struct RdbReader {
     /// The time from which the current hash counts the expiry of its fields.
     earliest: i64,
     idempotent_streams: u64,
+    /// The memory that a value may take, and what the current one has left of it, in bytes.
+    max_value: usize,
+    room: usize,
 }
 
 /// Once this number of bytes has been read, the others are moved to the front of the buffer.
@@ -279,7 +282,15 @@ impl RdbReader {
             used: None,
             earliest: 0,
             idempotent_streams: 0,
+            max_value: usize::MAX,
+            room: usize::MAX,
         }
+    }
+
+    /// Makes the reader refuse a value that takes more than about this number of bytes in memory.
+    #[must_use]
+    pub fn with_max_value(self, bytes: usize) -> Self {
+        Self { max_value: bytes, room: bytes, ..self }
     }
 
     /// Adds the next bytes of the file.
@@ -327,6 +338,9 @@ impl RdbReader {
             match progress {
                 Ok(Progress::Item(item)) => return Ok(Some(item)),
                 Ok(Progress::Read) => {}
+                Ok(Progress::Cut) if self.pending().len() > self.max_value => {
+                    return Err(BadFile { offset: self.offset, why: too_large(self.max_value) });
+                }
                 Ok(Progress::Cut) => return Ok(None),
                 Err(why) => return Err(BadFile { offset: self.offset, why }),
             }
@@ -335,6 +349,12 @@ impl RdbReader {
 
     fn pending(&self) -> &[u8] {
         &self.input[self.start..]
+    }
+
+    /// Reads a string that is no part of a value.
+    fn unpack(&self, stored: &[u8]) -> Result<Vec<u8>, String> {
+        let mut reader = read::Reader::new(stored, &self.limits, unfolded(stored.len()).min(self.max_value));
+        reader.bytes().map(std::borrow::Cow::into_owned).ok_or_else(|| failure(&reader, self.max_value))
     }
 
     /// Notes that this number of bytes has been read.
@@ -406,10 +426,7 @@ impl RdbReader {
             Ok(Some((_, number))) => Ok(number),
             _ => Err(malformed()),
         };
-        let text = |from: usize, to: usize| {
-            let mut reader = read::Reader::new(&pending[from..to], &self.limits, unfolded(to - from));
-            reader.bytes().map(std::borrow::Cow::into_owned).ok_or_else(malformed)
-        };
+        let text = |from: usize, to: usize| self.unpack(&pending[from..to]);
         let bytes =
             |len: usize| pending[first..first + len].iter().rev().fold(0, |n, &b| n << 8 | u64::from(b));
         let mut item = None;
@@ -452,8 +469,7 @@ impl RdbReader {
         let Some(len) = part(&pending[1..], Part::Text).map_err(|Malformed| malformed())? else {
             return Ok(Progress::Cut);
         };
-        let mut reader = read::Reader::new(&pending[1..=len], &self.limits, unfolded(len));
-        let name = reader.bytes().ok_or_else(malformed)?;
+        let name = self.unpack(&pending[1..=len])?;
         let mut value = [b"ESTABLISH SOURCE ", &*name, b" NAME ", &*name, b" SLOTSRANGE"].concat();
         let (mut at, mut left) = (1 + len, None);
         while left != Some(0) {
@@ -480,8 +496,7 @@ impl RdbReader {
         let Some(len) = part(pending, Part::Text).map_err(|Malformed| malformed())? else {
             return Ok(Progress::Cut);
         };
-        let mut reader = read::Reader::new(&pending[..len], &self.limits, unfolded(len));
-        let key = reader.bytes().ok_or_else(malformed)?.into_owned();
+        let key = self.unpack(&pending[..len])?;
         let (counted, parts) = parts_of(form);
         let (mut value, mut earliest) = (&pending[len..], 0);
         if form == kind::HASH_METADATA {
@@ -493,6 +508,11 @@ impl RdbReader {
             let Some(head) = text_head(value).map_err(|Malformed| malformed())? else {
                 return Ok(Progress::Cut);
             };
+            if head.unpacked.unwrap_or(head.stored) > self.room as u64
+                || head.unpacked > Some(read::MAX_STRING)
+            {
+                return Err(too_large(self.max_value));
+            }
             if head.stored > SLICE as u64 {
                 let (left, unpacked) = (head.stored, head.unpacked);
                 self.stage = Stage::Text { key, text: Vec::new(), left, unpacked };
@@ -528,15 +548,17 @@ impl RdbReader {
         }
         let (len, left) = (std::mem::take(&mut extent.known), extent.left);
         let entries = std::mem::take(&mut extent.entries);
-        let mut reader = read::Reader::new(&pending[..len], &self.limits, unfolded(len));
+        let budget = unfolded(len).min(self.room);
+        let mut reader = read::Reader::new(&pending[..len], &self.limits, budget);
         reader.earliest = self.earliest;
         let read = match parts_of(*form) {
             (true, _) => reader.entries(*form, value.take(), entries, left),
             _ => reader.value_of(*form),
         };
         if read.is_none() && !reader.found_nothing() {
-            return Err(malformed());
+            return Err(failure(&reader, self.max_value));
         }
+        self.room -= budget - reader.budget;
         if left > 0 {
             *value = read;
             self.consume(len);
@@ -584,8 +606,10 @@ impl RdbReader {
             return Ok(Progress::Cut);
         }
         let (len, entries) = (std::mem::take(&mut extent.known), std::mem::take(&mut extent.entries));
-        let mut reader = read::Reader::new(&pending[..len], &self.limits, unfolded(len));
-        stream.read(&mut reader, entries).ok_or_else(malformed)?;
+        let budget = unfolded(len).min(self.room);
+        let mut reader = read::Reader::new(&pending[..len], &self.limits, budget);
+        stream.read(&mut reader, entries).ok_or_else(|| failure(&reader, self.max_value))?;
+        self.room -= budget - reader.budget;
         *read += len;
         let is_slice = *read >= SLICE;
         if is_slice {
@@ -607,6 +631,7 @@ impl RdbReader {
     /// Returns the current key with its value, or without one if the value has no elements.
     fn end_key(&mut self, value: Option<Value>) -> Progress {
         let (expiry, used) = (self.expiry.take(), self.used.take());
+        self.room = self.max_value;
         match std::mem::replace(&mut self.stage, Stage::Entry) {
             Stage::Value { key, .. } | Stage::Text { key, .. } | Stage::Stream { key, .. } => {
                 Progress::Item(match value {
@@ -657,6 +682,17 @@ fn refusal(name: &str, form: u8, key: Option<&[u8]>, value: &[u8]) -> Result<Pro
     let place = key.map(|key| format!(" in the key '{}'", shown(key)));
     let (what, place) = (describe(name, form, value), place.unwrap_or_default());
     Err(format!("The file has {what}{place}, which this server does not know"))
+}
+
+/// Says why a reader has returned no value.
+fn failure(reader: &read::Reader<'_>, max_value: usize) -> String {
+    if reader.is_too_large { too_large(max_value) } else { malformed() }
+}
+
+fn too_large(max_value: usize) -> String {
+    let of_value =
+        if max_value == usize::MAX { String::new() } else { format!("{} MiB of memory, ", max_value >> 20) };
+    format!("A value exceeds a limit ({of_value}{} MiB for a compressed string)", read::MAX_STRING >> 20)
 }
 
 fn malformed() -> String {

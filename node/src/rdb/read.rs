@@ -33,7 +33,9 @@ pub(super) struct Reader<'a> {
     pub(super) cursor: Cursor<'a>,
     limits: &'a EncodingLimits,
     /// The number of bytes that the value may still take.
-    budget: usize,
+    pub(super) budget: usize,
+    /// Whether the error is that the value exceeds its budget, or a string [`MAX_STRING`].
+    pub(super) is_too_large: bool,
     /// Whether the only error is that the value is a collection without elements.
     is_empty: Cell<bool>,
     /// The time from which the expiry of fields is counted in a hash of Redis.
@@ -44,7 +46,14 @@ type Elements = Vec<Box<[u8]>>;
 
 impl<'a> Reader<'a> {
     pub(super) fn new(bytes: &'a [u8], limits: &'a EncodingLimits, budget: usize) -> Self {
-        Self { cursor: Cursor::new(bytes), limits, budget, is_empty: Cell::new(false), earliest: 0 }
+        Self {
+            cursor: Cursor::new(bytes),
+            limits,
+            budget,
+            is_too_large: false,
+            is_empty: Cell::new(false),
+            earliest: 0,
+        }
     }
 
     /// Returns whether a value could not be read only because it is a collection without elements.
@@ -373,6 +382,7 @@ impl<'a> Reader<'a> {
     }
 
     pub(super) fn charge(&mut self, bytes: usize) -> Option<()> {
+        self.is_too_large = bytes > self.budget;
         self.budget = self.budget.checked_sub(bytes)?;
         Some(())
     }
@@ -389,7 +399,11 @@ impl<'a> Reader<'a> {
             Length::Encoded(kind::ENCODED_LZF) => {
                 let packed = self.plain_length()?;
                 let most = MAX_STRING.min(self.budget as u64);
-                let len = self.plain_length().filter(|&len| len <= most)?;
+                let len = self.plain_length()?;
+                if len > most {
+                    self.is_too_large = true;
+                    return None;
+                }
                 let packed = self.cursor.bytes(usize::try_from(packed).ok()?)?;
                 Cow::Owned(lzf::decompress(packed, len as usize)?)
             }

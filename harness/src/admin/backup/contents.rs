@@ -8,11 +8,12 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use slotproof_model::{SLOTS, Slot, SlotSet};
 use slotproof_node::rdb::crc64;
 
-use super::file::{self, Entry, Summary, Visit};
+use super::file::{self, Entry, Seal, Summary, Visit};
 use super::manifest::{self, Shard, at};
-use super::plain;
 use super::progress::Meter;
-use crate::admin::manager::{Console, counted, failed, ranges_text, set_of};
+use super::{RestoreOptions, folders, load, memory, plain};
+use crate::admin::manager::{Console, bytes, counted, failed, ranges_text, set_of};
+use crate::admin::readiness::key_name;
 
 /// A backup whose files are whole.
 pub(super) struct Contents<'d> {
@@ -63,7 +64,8 @@ pub(super) fn omissions(shard: &Shard, summary: &Summary) -> Vec<String> {
         "stream",
         "with idempotent producers. A restore leaves the producers out",
     );
-    let found = [misplaced, idempotent].into_iter().filter(|(count, ..)| *count > 0);
+    let further = (summary.further_bytes, "byte", "after its end. A restore ignores that, as a server does");
+    let found = [misplaced, idempotent, further].into_iter().filter(|(count, ..)| *count > 0);
     found
         .map(|(count, thing, rest)| format!("{} has {} {rest}", shard.file, counted(count as usize, thing)))
         .collect()
@@ -75,37 +77,57 @@ impl<'d> Contents<'d> {
         console: &mut dyn Console,
         path: &'d Path,
         only: Option<SlotSet>,
-        skip_misplaced: bool,
+        options: &RestoreOptions,
     ) -> io::Result<Self> {
         let (is_whole, slots) = (only.is_none(), only.unwrap_or_else(|| set_of(0..SLOTS)));
         let (directory, listed) = (manifest::directory_of(path), manifest::read(path, &slots)?);
         let is_plain = listed.is_none();
         let (mut identity, mut warnings) = (0, Vec::new());
-        let shards = listed.map_or_else(|| plain::find(path, &mut warnings), Ok)?;
-        let mut meter = Meter::start(console, "Checking the checksums", manifest::size(&shards));
-        for shard in &shards {
-            let (sum, is_confirmed) = file::checksum(directory, shard, &mut meter)?;
-            identity = crc64(identity, sum.as_bytes());
-            if !is_confirmed && shard.crc64.is_none() {
-                warnings
-                    .push(format!("{} has no checksum, so a changed value would go unnoticed", shard.file));
+        let shards = match listed {
+            Some(shards) => shards,
+            None => {
+                let servers = folders::find(path, options.appendonly, &mut warnings)?;
+                let shards = servers.iter().map(|it| load::shard(console, directory, it, &mut warnings));
+                shards.collect::<io::Result<_>>()?
             }
+        };
+        // What was left out may explain a refusal below.
+        warnings.drain(..).for_each(|text| console.say(format_args!("[WARNING] {text}.")));
+        let mut meter = Meter::start(console, "Checking the checksums", manifest::size(&shards));
+        let mut seals = Vec::new();
+        for shard in &shards {
+            let (sum, seal) = match &shard.loaded {
+                Some(loaded) => (loaded.source_bytes.to_string(), Seal::Right),
+                None => file::checksum(directory, shard, &mut meter)?,
+            };
+            identity = crc64(identity, sum.as_bytes());
+            seals.push(seal);
         }
+        let max_request = memory::max_request();
         let mut needs = Needs { slot_bytes: vec![0; SLOTS.into()], ..Needs::default() };
         let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as i64;
         let mut libraries = BTreeMap::new();
         let mut meter = Meter::start(console, "Reading the keys", manifest::size(&shards));
         // The slots of which a file has keys, and those of which several have.
         let (mut used, mut shared) = (set_of([]), set_of([]));
-        for shard in &shards {
+        for (shard, seal) in shards.iter().zip(seals) {
             let mut own = set_of([]);
             let summary = file::read(directory, shard, &slots, &mut meter, &mut |database, batch| {
                 batch.iter().for_each(|it| _ = own.insert(Slot::new(it.slot as u16)));
                 batch.iter().filter(|it| !it.has_expired(now_ms)).for_each(|it| needs.add(database, it));
-                Ok(())
+                batch.iter().try_for_each(|it| fits_into_requests(it, max_request))
+            });
+            let summary = summary.map_err(|e| match (e.kind(), seal) {
+                (io::ErrorKind::InvalidData, Seal::Wrong) => {
+                    at(&directory.join(&shard.file), "it is damaged: its checksum is wrong")
+                }
+                _ => e,
             })?;
+            if seal != Seal::Right && shard.crc64.is_none() && summary.further_bytes == 0 {
+                warnings.push(format!("{} has no checksum, so a changed value would go unnoticed", shard.file));
+            }
             own.iter().filter(|slot| !used.insert(*slot)).for_each(|slot| _ = shared.insert(slot));
-            has_its_keys(shard, &summary, skip_misplaced)
+            has_its_keys(shard, &summary, options.skip_misplaced)
                 .map_err(|why| at(&directory.join(&shard.file), why))?;
             warnings.extend(omissions(shard, &summary));
             for text in summary.libraries {
@@ -140,6 +162,18 @@ impl<'d> Contents<'d> {
             .iter()
             .try_for_each(|shard| file::read(self.directory, shard, &self.slots, &mut meter, visit).map(drop))
     }
+}
+
+fn fits_into_requests(entry: &Entry, max_request: usize) -> io::Result<()> {
+    if entry.request_bytes() <= max_request {
+        return Ok(());
+    }
+    Err(failed(format!(
+        "the key {} has {} in one piece. That exceeds a limit of {}, a tenth of the memory that this process may use",
+        key_name(&entry.key),
+        bytes(entry.request_bytes() as u64),
+        bytes(max_request as u64)
+    )))
 }
 
 /// Returns the warning about dumps without a manifest. They have keys in the slots `used`.

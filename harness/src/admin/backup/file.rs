@@ -10,15 +10,19 @@ use slotproof_node::data::{EncodingLimits, StreamPart, Value, ValueRef};
 use slotproof_node::rdb::{Item, RdbReader, crc64};
 
 use super::manifest::{Shard, at};
+use super::memory;
 use super::progress::Meter;
 
 /// The number of bytes that are read at once.
-const PIECE: usize = 256 << 10;
+pub(super) const PIECE: usize = 256 << 10;
 /// A batch ends with the key that reaches one of these limits.
 const BATCH_KEYS: usize = 1000;
 const BATCH_BYTES: usize = 4 << 20;
 /// What an element counts for in addition to its own bytes. No encoding needs more.
 const ELEMENT: usize = 32;
+
+/// The length of the mark that `redis-cli --rdb -` leaves after a dump.
+const MARK: usize = 40;
 
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 
@@ -28,17 +32,28 @@ pub(super) struct Source {
     /// It shares its position with the reader of the content.
     file: File,
     position: u64,
+    pub(super) is_gzip: bool,
 }
 
 impl Source {
     pub(super) fn open(path: &Path) -> io::Result<Self> {
-        let (mut file, mut magic) = (File::open(path)?, [0; 2]);
+        Self::of_file(File::open(path)?)
+    }
+
+    fn of_shard(path: &Path, shard: &Shard) -> io::Result<Self> {
+        let file = shard.loaded.as_ref().map_or_else(|| File::open(path), |it| it.dump.try_clone());
+        file.and_then(Self::of_file).map_err(|e| at(path, e))
+    }
+
+    fn of_file(mut file: File) -> io::Result<Self> {
+        let mut magic = [0; 2];
+        file.rewind()?;
         let is_gzip = file.read_exact(&mut magic).is_ok() && magic == GZIP_MAGIC;
         file.rewind()?;
         let plain = file.try_clone()?;
         let content: Box<dyn Read> =
             if is_gzip { Box::new(MultiGzDecoder::new(plain)) } else { Box::new(plain) };
-        Ok(Self { content, file, position: 0 })
+        Ok(Self { content, file, position: 0, is_gzip })
     }
 
     /// Like [`Read::read`], and reports the bytes that this has taken from the disk.
@@ -54,6 +69,16 @@ impl Read for Source {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         self.content.read(buffer)
     }
+}
+
+/// Returns the error of a [`Source`]. One that does not come from the system is about its compression.
+pub(super) fn read_error(path: &Path, error: &io::Error) -> io::Error {
+    at(path, format!("{}{error}", if error.raw_os_error().is_none() { "it is damaged: " } else { "" }))
+}
+
+/// Whether these bytes begin like an RDB file.
+pub(super) fn has_magic(bytes: &[u8]) -> bool {
+    bytes.starts_with(b"VALKEY0") || bytes.starts_with(b"REDIS0")
 }
 
 /// A key of a file.
@@ -99,6 +124,11 @@ impl Entry {
         (&self.value).into()
     }
 
+    /// Returns the size of the greatest part that one request has to carry whole.
+    pub(super) fn request_bytes(&self) -> usize {
+        if matches!(self.value(), ValueRef::Stream(_)) { self.bytes } else { self.longest }
+    }
+
     pub(super) fn has_expiring_fields(&self) -> bool {
         matches!(self.value(), ValueRef::Hash(hash) if hash.next_expiry().is_some())
     }
@@ -118,34 +148,73 @@ pub(super) struct Summary {
     pub(super) misplaced: u64,
     pub(super) libraries: Vec<Vec<u8>>,
     pub(super) idempotent_streams: u64,
+    /// The number of bytes after its end, which a server ignores.
+    pub(super) further_bytes: u64,
 }
 
 /// Takes the number of a database, and some of its keys.
 pub(super) type Visit<'v> = &'v mut dyn FnMut(usize, &[Entry]) -> io::Result<()>;
 
-/// Returns the checksum of a file without its last eight bytes, and whether these confirm it. They are
-/// zero with `rdbchecksum no`. This comes before [`read`], in which a damaged length could take much memory.
-pub(super) fn checksum(directory: &Path, shard: &Shard, meter: &mut Meter<'_>) -> io::Result<(String, bool)> {
+/// What the last eight bytes of a file say about the others.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Seal {
+    Right,
+    /// They are zero with `rdbchecksum no`.
+    Absent,
+    /// The file is damaged, unless [`read`] finds its end elsewhere.
+    Wrong,
+}
+
+/// Returns the checksum of a file without its last eight bytes, and what these say.
+pub(super) fn checksum(directory: &Path, shard: &Shard, meter: &mut Meter<'_>) -> io::Result<(String, Seal)> {
     let path = directory.join(&shard.file);
-    let mut file = Source::open(&path).map_err(|e| at(&path, e))?;
+    let mut file = Source::of_shard(&path, shard)?;
     let (mut piece, mut crc, mut end) = (vec![0; PIECE], 0, Vec::new());
-    while let len @ 1.. =
-        file.read_piece(&mut piece, meter).map_err(|e| at(&path, format!("it is damaged: {e}")))?
-    {
+    while let len @ 1.. = file.read_piece(&mut piece, meter).map_err(|e| read_error(&path, &e))? {
         end.extend_from_slice(&piece[..len]);
-        let body = end.len().saturating_sub(8);
+        let body = end.len().saturating_sub(8 + MARK);
         crc = crc64(crc, &end[..body]);
         end.drain(..body);
     }
-    let end = end.try_into().map_err(|_| at(&path, "it is damaged: it ends too early"))?;
-    let (text, stated) = (format!("{crc:016x}"), u64::from_le_bytes(end));
-    if ![0, crc].contains(&stated) || shard.crc64.as_ref().is_some_and(|it| !it.eq_ignore_ascii_case(&text)) {
+    if end.get(8..).is_some_and(is_mark) {
+        end.truncate(8);
+    }
+    let (body, stated) =
+        end.split_last_chunk().ok_or_else(|| at(&path, "it is damaged: it ends too early"))?;
+    let crc = crc64(crc, body);
+    let seal = match u64::from_le_bytes(*stated) {
+        0 => Seal::Absent,
+        stated if stated == crc => Seal::Right,
+        _ => Seal::Wrong,
+    };
+    let text = format!("{crc:016x}");
+    if shard.crc64.as_ref().is_some_and(|it| seal == Seal::Wrong || !it.eq_ignore_ascii_case(&text)) {
         return Err(at(&path, "it is damaged, or belongs to another backup: its checksum is wrong"));
     }
-    Ok((text, stated == crc))
+    Ok((text, seal))
 }
 
-/// Visits the keys that are in the slots of a shard, as far as these are `wanted`.
+fn is_mark(bytes: &[u8]) -> bool {
+    bytes.len() == MARK && bytes.iter().all(u8::is_ascii_hexdigit)
+}
+
+/// Counts the bytes after the end of a dump and its mark. Fails if they are data, which would be left out.
+fn count_rest(path: &Path, mut rest: impl Read) -> io::Result<u64> {
+    let mut first = Vec::new();
+    rest.by_ref().take(2 * MARK as u64).read_to_end(&mut first).map_err(|e| read_error(path, &e))?;
+    let why =
+        match first.split_at_checked(MARK).filter(|(mark, _)| is_mark(mark)).map_or(&first[..], |it| it.1) {
+            [b'*' | b'#', ..] => {
+                "requests follow its end. If it is an append-only file, let its name end in .aof"
+            }
+            next if has_magic(next) => "another dump follows its end. Give each dump a file of its own",
+            next => return Ok(next.len() as u64 + io::copy(&mut rest, &mut io::sink())?),
+        };
+    Err(at(path, why))
+}
+
+/// Visits the keys that are in the slots of a shard, as far as these are `wanted`. The error has the kind
+/// `InvalidData` if the node's reader refuses an entry.
 pub(super) fn read(
     directory: &Path,
     shard: &Shard,
@@ -154,12 +223,15 @@ pub(super) fn read(
     visit: Visit<'_>,
 ) -> io::Result<Summary> {
     let (path, slots) = (directory.join(&shard.file), shard.slot_set());
-    let mut file = Source::open(&path).map_err(|e| at(&path, e))?;
-    let (mut reader, mut piece) = (RdbReader::new(EncodingLimits::default(), true), vec![0; PIECE]);
-    let (mut summary, mut start, mut fed) = (Summary::default(), 0, 0);
+    let mut file = Source::of_shard(&path, shard)?;
+    let (max_value, mut piece) = (memory::max_value(), vec![0; PIECE]);
+    let mut reader = RdbReader::new(EncodingLimits::default(), true).with_max_value(max_value);
+    let (mut summary, mut start, mut library_bytes) = (Summary::default(), 0, 0);
     let (mut batch, mut database, mut bytes) = (Vec::new(), 0, 0);
     loop {
-        let item = reader.read_item().map_err(|bad| at(&path, format!("Slotproof cannot read it: {bad}")))?;
+        let item = reader.read_item().map_err(|bad| {
+            io::Error::new(io::ErrorKind::InvalidData, at(&path, format!("Slotproof cannot read it: {bad}")))
+        })?;
         let ends_batch = match &item {
             Some(Item::Key { db, .. }) => *db != database,
             Some(Item::End) => true,
@@ -177,7 +249,6 @@ pub(super) fn read(
                     return Err(at(&path, "it is damaged: it ends too early"));
                 }
                 reader.feed(&piece[..len]);
-                fed += len as u64;
                 continue;
             }
             Some(Item::Slice) => continue,
@@ -189,14 +260,20 @@ pub(super) fn read(
                 summary.keys += 1;
                 batch.push(entry);
             }
-            Some(Item::Library { text }) => summary.libraries.push(text),
-            Some(Item::End)
-                if reader.offset() != fed || file.read(&mut piece).map_err(|e| at(&path, e))? > 0 =>
-            {
-                return Err(at(&path, "it is damaged: bytes follow its end"));
+            Some(Item::Library { text }) => {
+                library_bytes += text.len() + ELEMENT;
+                if library_bytes > max_value / 4 {
+                    return Err(at(&path, "its functions exceed the limit of memory"));
+                }
+                summary.libraries.push(text);
             }
             Some(Item::End) => {
-                return Ok(Summary { idempotent_streams: reader.idempotent_streams(), ..summary });
+                let further_bytes = count_rest(&path, reader.rest().chain(file))?;
+                return Ok(Summary {
+                    idempotent_streams: reader.idempotent_streams(),
+                    further_bytes,
+                    ..summary
+                });
             }
             Some(Item::Field { .. } | Item::Sizes { .. } | Item::Empty { .. }) => {}
         }

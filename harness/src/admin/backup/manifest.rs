@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::fs::File;
 use std::io;
 use std::path::Path;
 
@@ -9,6 +10,7 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 use slotproof_model::{SLOTS, SlotSet};
 
+use super::kinds::or_gzipped;
 use crate::admin::manager::limits::MAX_NODES;
 use crate::admin::manager::{failed, set_of};
 use crate::input::{MAX_ENTRIES, read_text};
@@ -43,6 +45,16 @@ pub(super) struct Shard {
     pub(super) crc64: Option<String>,
     /// The number of keys in these slots, if it was counted.
     pub(super) keys: Option<u64>,
+    /// What is read in place of the file.
+    #[serde(skip)]
+    pub(super) loaded: Option<Loaded>,
+}
+
+/// What the node's loader has made of a server's files.
+pub(super) struct Loaded {
+    /// A temporary file without a name. Its order of keys differs in each run.
+    pub(super) dump: File,
+    pub(super) source_bytes: u64,
 }
 
 impl Shard {
@@ -86,12 +98,16 @@ pub(super) fn read(directory: &Path, wanted: &SlotSet) -> io::Result<Option<Vec<
     covers_slots(&shards).map_err(|why| at(&path, why))?;
     shards
         .retain(|shard| shard.slots.is_empty() || shard.slot_set().iter().any(|slot| wanted.contains(slot)));
-    for shard in &shards {
+    for shard in &mut shards {
         if shard.file.contains('/') {
             return Err(at(&path, format!("{:?} is not the name of a file in this directory", shard.file)));
         }
-        let file = directory.join(&shard.file);
+        let file = or_gzipped(directory.join(&shard.file));
         let about = file.metadata().map_err(|e| at(&file, e))?;
+        if !file.ends_with(&shard.file) {
+            // Its checksum still shows whether it is the listed file.
+            (shard.file, shard.bytes) = (format!("{}.gz", shard.file), about.len());
+        }
         if !about.is_file() || about.len() != shard.bytes {
             return Err(at(
                 &file,
@@ -138,7 +154,8 @@ fn read_of_cli(directory: &Path, path: &Path) -> io::Result<Vec<Shard>> {
     let mut files: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for entry in std::fs::read_dir(directory)?.take(MAX_ENTRIES) {
         let file = entry?.file_name().to_string_lossy().into_owned();
-        let stem = file.strip_suffix(".rdb").filter(|stem| !stem.starts_with('.'));
+        let unpacked = file.strip_suffix(".gz").filter(|name| !directory.join(name).exists());
+        let stem = unpacked.unwrap_or(&file).strip_suffix(".rdb").filter(|stem| !stem.starts_with('.'));
         if let Some((_, node)) = stem.and_then(|stem| stem.rsplit_once('-')) {
             files.entry(node.to_owned()).or_default().push(file);
         }
@@ -167,7 +184,7 @@ fn read_of_cli(directory: &Path, path: &Path) -> io::Result<Vec<Shard>> {
         };
         let slots = node.slots.iter().map(range).collect::<io::Result<_>>()?;
         let bytes = directory.join(&file).metadata().map_err(|e| at(&directory.join(&file), e))?.len();
-        Ok(Shard { file, node: node.name, address, slots, bytes, crc64: None, keys: None })
+        Ok(Shard { file, node: node.name, address, slots, bytes, crc64: None, keys: None, loaded: None })
     };
     parse::<Vec<CliNode>>(path)?.into_iter().filter(|node| node.replicate.is_none()).map(shard).collect()
 }

@@ -1,12 +1,18 @@
 //! `backup` saves a cluster in a directory, and `restore` fills a cluster from one.
 //!
-//! Both hold one batch of keys in memory, and may be ended at any moment.
+//! Both may be ended at any moment. They hold one batch of keys in memory, except while the node's loader
+//! reads the files of a server.
 
 mod compare;
 mod contents;
 mod file;
+mod folders;
+mod kinds;
 mod layout;
+mod load;
 mod manifest;
+mod memory;
+mod newer;
 mod plain;
 mod progress;
 mod restore;

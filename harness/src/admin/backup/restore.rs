@@ -35,10 +35,13 @@ pub struct RestoreOptions {
     /// Whether the restored slots may have keys and clients too. Their keys stay as they are, and a key
     /// that clients have deleted since the backup comes back.
     pub keep_existing: bool,
+    /// Whether only the append-only files in a directory are restored, or only its dumps. By default a
+    /// server's append-only files count, unless its dump is known to be newer.
+    pub appendonly: Option<bool>,
 }
 
 /// Fills an empty cluster of any size from a directory of [`backup`](super::backup) or of
-/// `redis-cli --cluster backup`, from a directory of plain or gzipped dumps, or from one dump. It verifies
+/// `redis-cli --cluster backup`, or from plain or gzipped copies of the servers' data files. It verifies
 /// each key, and also finishes an interrupted run.
 ///
 /// # Errors
@@ -53,7 +56,7 @@ pub fn restore(
 ) -> io::Result<()> {
     let unchanged = |e| failed(format!("nothing was changed: {e}"));
     let only = options.slots.as_deref().map(existing).transpose()?;
-    let contents = Contents::check(console, directory, only, options.skip_misplaced).map_err(unchanged)?;
+    let contents = Contents::check(console, directory, only, options).map_err(unchanged)?;
     change(console, |console, run| {
         Survey::take(entry, access)
             .and_then(|first| run.begin_with_all(console, &first))

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use slotproof_model::NodeId;
 
 use super::contents::omissions;
-use super::file;
+use super::file::{self, Seal};
 use super::layout::Layout;
 use super::manifest::{self, MANIFEST, OF_CLI, Shard, UNFINISHED, at};
 use super::progress::{Meter, PERIOD};
@@ -137,7 +137,7 @@ fn save(
         let (file, node, address) = (file_name(position), master.id.to_string(), master.address());
         let slots = master.slots.ranges().map(|(first, last)| (first.into(), last.into())).collect();
         let bytes = directory.join(&file).metadata()?.len();
-        Ok(Shard { file, node, address, slots, bytes, crc64: None, keys: None })
+        Ok(Shard { file, node, address, slots, bytes, crc64: None, keys: None, loaded: None })
     };
     let mut shards = masters.iter().enumerate().map(shard).collect::<io::Result<Vec<_>>>()?;
     let unreadable = read_back(console, directory, &mut shards)?;
@@ -235,7 +235,10 @@ fn read_back(
     let sums =
         shards.iter().map(|it| file::checksum(directory, it, &mut meter)).collect::<io::Result<Vec<_>>>()?;
     let mut meter = Meter::start(console, "Reading the keys", size);
-    for (shard, (sum, is_confirmed)) in shards.iter_mut().zip(sums) {
+    for (shard, (sum, seal)) in shards.iter_mut().zip(sums) {
+        if seal == Seal::Wrong {
+            return Err(at(&directory.join(&shard.file), "it is damaged: its checksum is wrong"));
+        }
         shard.crc64 = Some(sum);
         match file::read(directory, shard, &shard.slot_set(), &mut meter, &mut |_, _| Ok(())) {
             Ok(summary) => {
@@ -243,7 +246,7 @@ fn read_back(
                 warnings.extend(omissions(shard, &summary));
             }
             // The file is what the server has sent, and has something that Slotproof lacks.
-            Err(e) if is_confirmed => unreadable = unreadable.or(Some(e)),
+            Err(e) if seal == Seal::Right => unreadable = unreadable.or(Some(e)),
             Err(e) => return Err(e),
         }
     }

@@ -3,7 +3,7 @@
 
 use std::fs::OpenOptions;
 use std::io::{BufReader, Read, Seek, SeekFrom};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -91,10 +91,7 @@ pub(crate) async fn load_files(shared: &Shared) -> Result<(), String> {
         // The file has a DEL for each key that has expired.
         engine.data.dbs.iter_mut().map(|db| db.set_overdue(Overdue::Kept)).collect()
     };
-    // A rewrite that could not begin may have left an empty file behind the one in use.
-    let last = sizes.iter().rposition(|size| *size > 0).unwrap_or(0);
-    // A base is never appended to, so it may end early only if it stands alone.
-    let last = last.max(usize::from(manifest.base.is_some() && sizes.len() > 1));
+    let last = last_with_writes(&sizes, manifest.base.is_some());
     let loaded = load_parts(shared, &directory, &manifest, last).await;
     let mut engine = shared.borrow_mut();
     for (db, before) in engine.data.dbs.iter_mut().zip(before) {
@@ -113,6 +110,25 @@ pub(crate) async fn load_files(shared: &Shared) -> Result<(), String> {
     engine.control.aof.base_size = if manifest.base.is_some() { sizes[0] } else { 0 };
     let seconds = begun.elapsed().as_secs_f64();
     log.notice(&format!("DB loaded from append only file: {seconds:.3} seconds"));
+    Ok(())
+}
+
+/// Returns the position of the one file that may end too early.
+fn last_with_writes(sizes: &[u64], has_base: bool) -> usize {
+    // A rewrite that could not begin may have left an empty file behind the one in use.
+    let last = sizes.iter().rposition(|size| *size > 0).unwrap_or(0);
+    // A base is never appended to, so it may end early only if it stands alone.
+    last.max(usize::from(has_base && sizes.len() > 1))
+}
+
+/// Loads these files in their order, for an offline engine.
+pub(crate) async fn load_aof_parts(shared: &Shared, paths: &[PathBuf], has_base: bool) -> Result<(), String> {
+    let sizes = Vec::from_iter(paths.iter().map(|path| path.metadata().map_or(0, |about| about.len())));
+    let last = last_with_writes(&sizes, has_base);
+    for (i, path) in paths.iter().enumerate() {
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        PartLoad { shared, path, name: &name, is_last: i == last }.run(false).await?;
+    }
     Ok(())
 }
 
@@ -286,6 +302,7 @@ impl PartLoad<'_> {
         const BETWEEN_LOOKS: usize = 64;
         let mut engine = self.shared.borrow_mut();
         let mut server = engine.server();
+        server.control.require_offline_room()?;
         let begun = Instant::now();
         server.tick();
         let mut result = Ok(false);
@@ -326,8 +343,8 @@ impl PartLoad<'_> {
     /// Cuts off an incomplete request or transaction at the end of the file, if that is allowed.
     /// The file ends with the mark of its `origin` then, for the next start. Returns the new size.
     fn cut(&self, len: u64, origin: &Origin, has_hole: bool) -> Result<u64, String> {
-        let (name, engine) = (self.name, self.shared.borrow());
-        let log = &engine.control.log;
+        let (name, mut engine) = (self.name, self.shared.borrow_mut());
+        let log = Rc::clone(&engine.control.log);
         if !self.is_last {
             log.warning(&format!("The AOF file {name} ends too early at offset {len}"));
             return Err("Fatal error: the truncated file is not the last file".to_owned());
@@ -338,6 +355,11 @@ impl PartLoad<'_> {
                  then use ./redis-check-aof --fix <filename.manifest>. 2) Alternatively you can set the \
                  'aof-load-truncated' configuration option to yes and restart the server."
             ));
+        }
+        if let Some(offline) = &mut engine.control.offline {
+            let rest = self.path.metadata().map_err(|e| self.read_error(&e))?.len().saturating_sub(len);
+            offline.omissions.push(format!("the last {rest} bytes of {name}, where a write is incomplete"));
+            return Ok(len);
         }
         log.warning(&format!("!!! Warning: short read while loading the AOF file {name}!!!"));
         log.warning(&format!("!!! Truncating the AOF {name} at offset {len} !!!"));

@@ -38,7 +38,7 @@ use crate::persistence::{NameLocks, version};
 
 pub(crate) use barrier::AofBarrier;
 use groups::{Done, Flight, Handoff, Target};
-pub(crate) use load::load_aof;
+pub(crate) use load::{load_aof, load_aof_parts};
 pub(crate) use requests::Requests;
 use rewrite::Rewrite;
 pub(crate) use rewrite::RewriteOutcome;

@@ -18,10 +18,8 @@ use crate::replication::seed;
 /// Loads the journals that the data lacks, after a snapshot or the copy of a replica. An error ends the start,
 /// because a journal may have the only copy of its slots.
 pub(crate) async fn load_journals(shared: &Shared) -> Result<(), String> {
-    let (recorded, origin, imports) = {
-        let mut engine = shared.borrow_mut();
-        let origin = engine.server().own_data(false).origin;
-        let control = &mut engine.control;
+    {
+        let control = &mut shared.borrow_mut().control;
         if control.saves.journals.known.has_cluster() {
             control.saves.journals.find(&control.config);
         }
@@ -29,6 +27,16 @@ pub(crate) async fn load_journals(shared: &Shared) -> Result<(), String> {
         if control.config.yes(key::APPENDONLY) {
             return Ok(());
         }
+    }
+    load_found_journals(shared).await
+}
+
+/// Like [`load_journals`], if the files of the journals are known.
+pub(crate) async fn load_found_journals(shared: &Shared) -> Result<(), String> {
+    let (recorded, origin, imports) = {
+        let mut engine = shared.borrow_mut();
+        let origin = engine.server().own_data(false).origin;
+        let control = &engine.control;
         (control.saves.journals.recorded.clone(), origin, control.moves.imports.clone())
     };
     for (job, slots) in recorded {
@@ -52,7 +60,7 @@ pub(crate) async fn load_journals(shared: &Shared) -> Result<(), String> {
         control.end_loading();
         match loaded {
             // The snapshot has all other keys of this import.
-            Err(why) if number == 1 => {
+            Err(why) if number == 1 && control.offline.is_none() => {
                 control.log.warning(&format!(
                     "The last writes of hand-over {job} may be lost, because its journal can't be loaded: {why}"
                 ));
