@@ -19,6 +19,7 @@ OUTPUTS = {
     "bench --reshard": ("Report", "lab/bench/reshard.rs"),
     "check": ("Json", "cli/spread/mod.rs"),
     "check --compare": ("Vec<Column>", "cli/table.rs"),
+    "cluster": ("JsonLine", "cli/json.rs"),
     "plan": ("Report", "admin/planner/report.rs"),
     "plan fix": ("Repair", "admin/planner/repair/mod.rs"),
     "simulate": ("Report", "report/simulate/mod.rs"),

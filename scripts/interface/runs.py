@@ -52,6 +52,7 @@ RUNS = [
     ("check", "gossip-2 --processes 2"),
     ("check --compare", "redis_7_0,redis_8,valkey_9_1,hardened world.toml"),
     ("check --switch", "hands_over=true world.toml"),
+    ("cluster", "info no-address"),
     ("plan", f"reshard --file view.txt --server redis-7.0.15 --to {B} --ranges 0 --crashes 0"),
     ("simulate", "--nodes 6 --slots 16 --runs 1"),
 ]

@@ -6,13 +6,14 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use slotproof::admin::manager::{self, Create, NodeFilter, Rebalance, WayOn};
+use slotproof::admin::manager::{self, Console, Create, NodeFilter, Rebalance, WayOn};
 use slotproof::admin::operate;
 
 use super::backup::{Backup, Restore};
 use super::changes::{Discarding, Fixing, Promotion, Rebalancing, Resharding, Role};
-use super::console::{INTERRUPTED, Terminal};
+use super::console::{INTERRUPTED, Terminal, handle_signals};
 use super::entry::{Entry, Login};
+use super::json::{self, JsonLines};
 use super::replace::Replace;
 use super::{next, out};
 
@@ -40,6 +41,9 @@ pub(crate) struct Cluster {
     /// Let reshard, rebalance and replace print each step, and all that their plan rests on.
     #[arg(long, global = true)]
     verbose: bool,
+    /// Print each event as one line of JSON. The last line has the exit status and any error.
+    #[arg(long, global = true)]
+    json: bool,
 }
 
 #[derive(Subcommand, Debug)]
@@ -148,6 +152,15 @@ enum Command {
 }
 
 impl Cluster {
+    fn is_verbose(&self) -> bool {
+        match &self.command {
+            Command::Reshard { .. } | Command::Replace(_) => self.verbose,
+            // The list of all moves is what a simulation is for.
+            Command::Rebalance { how, .. } => self.verbose || how.simulate,
+            _ => true,
+        }
+    }
+
     /// Returns the lines with the next command after a refusal.
     fn next(&self, way: WayOn) -> Option<String> {
         let (nodes, time) = match &self.command {
@@ -163,23 +176,31 @@ impl Cluster {
 }
 
 pub(crate) fn run(args: &Cluster) -> ExitCode {
-    match Terminal::new().and_then(|mut terminal| work(&mut terminal, args)) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(e) => {
-            out::mistake(&e);
-            if let Some(next) = WayOn::of(&e).and_then(|way| args.next(way)) {
-                out::aside(next);
-            }
-            match e.kind() {
-                io::ErrorKind::Interrupted => ExitCode::from(INTERRUPTED),
-                _ if manager::is_doubt(&e) => ExitCode::from(DATA_IN_DOUBT),
-                _ => ExitCode::FAILURE,
-            }
-        }
+    let ended = match args.json {
+        true => handle_signals().and_then(|()| work(&mut JsonLines::new(args.is_verbose()), args)),
+        false => Terminal::new().and_then(|mut terminal| {
+            terminal.verbose = args.is_verbose();
+            work(&mut terminal, args)
+        }),
+    };
+    let error = ended.err();
+    let status = match &error {
+        None => 0,
+        Some(e) if e.kind() == io::ErrorKind::Interrupted => INTERRUPTED,
+        Some(e) if manager::is_doubt(e) => DATA_IN_DOUBT,
+        Some(_) => 1,
+    };
+    let next = error.as_ref().and_then(WayOn::of).and_then(|way| args.next(way));
+    if args.json {
+        json::end(status, &error.map(|e| e.to_string()).unwrap_or_default(), next.as_deref());
+    } else {
+        error.into_iter().for_each(out::mistake);
+        next.into_iter().for_each(out::aside);
     }
+    ExitCode::from(status)
 }
 
-fn work(console: &mut Terminal, args: &Cluster) -> io::Result<()> {
+fn work(console: &mut dyn Console, args: &Cluster) -> io::Result<()> {
     let access = args.login.access(PATIENCE)?;
     match &args.command {
         Command::Create { nodes, replicas, yes } => {
@@ -200,7 +221,6 @@ fn work(console: &mut Terminal, args: &Cluster) -> io::Result<()> {
             [] => Ok(()),
         },
         Command::Reshard { at, how } => {
-            console.verbose = args.verbose;
             let options = how.plan.options(&how.moves);
             match how.named_slots() {
                 Some(slots) => operate::move_slots(console, &at.address(), &access, slots, &options),
@@ -208,8 +228,6 @@ fn work(console: &mut Terminal, args: &Cluster) -> io::Result<()> {
             }
         }
         Command::Rebalance { at, how: Rebalancing { shares, plan, simulate, moves } } => {
-            // The list of all moves is what a simulation is for.
-            console.verbose = args.verbose || *simulate;
             let wanted = Rebalance { simulate: *simulate, ..shares.wanted() };
             let how = plan.options(moves);
             operate::rebalance_with(console, &at.address(), &access, &wanted, &how)
@@ -221,10 +239,7 @@ fn work(console: &mut Terminal, args: &Cluster) -> io::Result<()> {
         Command::Failover { at, how } => {
             operate::failover_with(console, &at.address(), how.way(), &access, &how.discarding.options())
         }
-        Command::Replace(wanted) => {
-            console.verbose = args.verbose;
-            wanted.run(console, &access)
-        }
+        Command::Replace(wanted) => wanted.run(console, &access),
         Command::Backup(wanted) => wanted.run(console, &access),
         Command::Restore(wanted) => wanted.run(console, &access),
         Command::Call { only_masters, only_replicas, entry, words } => {

@@ -46,20 +46,7 @@ pub(super) struct Terminal {
 impl Terminal {
     /// Takes over Ctrl-C and SIGTERM.
     pub(super) fn new() -> io::Result<Self> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let guard = runtime.enter();
-        let (mut ctrl_c, mut term) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
-        drop(guard);
-        std::thread::spawn(move || {
-            runtime.block_on(async {
-                loop {
-                    tokio::select! {
-                        _ = ctrl_c.recv() => interrupt(),
-                        _ = term.recv() => interrupt(),
-                    }
-                }
-            });
-        });
+        handle_signals()?;
         Ok(Self { watched: out::watched(), verbose: true, pace: None, job: None, has_work: false })
     }
 
@@ -80,6 +67,44 @@ impl Drop for Terminal {
     fn drop(&mut self) {
         out::remove_bar();
     }
+}
+
+/// Takes over Ctrl-C and SIGTERM.
+pub(super) fn handle_signals() -> io::Result<()> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let guard = runtime.enter();
+    let (mut ctrl_c, mut term) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+    drop(guard);
+    std::thread::spawn(move || {
+        runtime.block_on(async {
+            loop {
+                tokio::select! {
+                    _ = ctrl_c.recv() => interrupt(),
+                    _ = term.recv() => interrupt(),
+                }
+            }
+        });
+    });
+    Ok(())
+}
+
+/// Lets `ask` print a question, and reads its answer.
+pub(super) fn read_answer(ask: impl FnOnce()) -> io::Result<String> {
+    STATE.store(IDLE, Ordering::SeqCst);
+    ask();
+    let mut answer = String::new();
+    if io::stdin().lock().take(MAX_ANSWER).read_line(&mut answer)? == 0 {
+        let text = "the question was not answered, so nothing was done. Options or --yes can answer it";
+        return Err(io::Error::new(io::ErrorKind::UnexpectedEof, text));
+    }
+    Ok(answer.trim_end_matches(['\n', '\r']).to_string())
+}
+
+/// See [`Console::stopped`].
+pub(super) fn is_stopped() -> bool {
+    // This keeps the state `STOPPING`: an earlier request to stop stays valid.
+    let _ = STATE.compare_exchange(IDLE, MOVING, Ordering::SeqCst, Ordering::SeqCst);
+    STATE.load(Ordering::SeqCst) == STOPPING
 }
 
 fn interrupt() {
@@ -121,17 +146,8 @@ impl Console for Terminal {
     }
 
     fn ask(&mut self, question: &str) -> io::Result<String> {
-        STATE.store(IDLE, Ordering::SeqCst);
         out::remove_bar();
-        out::question(question);
-        let mut answer = String::new();
-        io::stdin().lock().take(MAX_ANSWER).read_line(&mut answer)?;
-        if !answer.ends_with('\n') && answer.is_empty() {
-            out::line("");
-            let text = "the question was not answered, so nothing was done. Options or --yes can answer it";
-            return Err(io::Error::new(io::ErrorKind::UnexpectedEof, text));
-        }
-        Ok(answer.trim_end_matches(['\n', '\r']).to_string())
+        read_answer(|| out::question(question)).inspect_err(|_| out::line(""))
     }
 
     fn progress(&mut self, at: &Progress<'_>) {
@@ -177,8 +193,6 @@ impl Console for Terminal {
     }
 
     fn stopped(&mut self) -> bool {
-        // This keeps the state `STOPPING`: an earlier request to stop stays valid.
-        let _ = STATE.compare_exchange(IDLE, MOVING, Ordering::SeqCst, Ordering::SeqCst);
-        STATE.load(Ordering::SeqCst) == STOPPING
+        is_stopped()
     }
 }

@@ -14,6 +14,7 @@ pub(crate) mod explain;
 pub(crate) mod explore;
 mod files;
 mod interrupt;
+mod json;
 mod next;
 pub(crate) mod out;
 mod pages;

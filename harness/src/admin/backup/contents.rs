@@ -92,7 +92,7 @@ impl<'d> Contents<'d> {
             }
         };
         // What was left out may explain a refusal below.
-        warnings.drain(..).for_each(|text| console.say(format_args!("[WARNING] {text}.")));
+        warnings.drain(..).for_each(|text| console.warn(format_args!("{text}.")));
         let mut meter = Meter::start(console, "Checking the checksums", manifest::size(&shards));
         let mut seals = Vec::new();
         for shard in &shards {
@@ -124,7 +124,8 @@ impl<'d> Contents<'d> {
                 _ => e,
             })?;
             if seal != Seal::Right && shard.crc64.is_none() && summary.further_bytes == 0 {
-                warnings.push(format!("{} has no checksum, so a changed value would go unnoticed", shard.file));
+                warnings
+                    .push(format!("{} has no checksum, so a changed value would go unnoticed", shard.file));
             }
             own.iter().filter(|slot| !used.insert(*slot)).for_each(|slot| _ = shared.insert(slot));
             has_its_keys(shard, &summary, options.skip_misplaced)
@@ -151,7 +152,7 @@ impl<'d> Contents<'d> {
         if is_plain {
             warnings.push(completeness(&shards, &slots, &used, is_whole)?);
         }
-        warnings.iter().for_each(|text| console.say(format_args!("[WARNING] {text}.")));
+        warnings.iter().for_each(|text| console.warn(format_args!("{text}.")));
         Ok(Self { directory, shards, slots, identity, needs, libraries })
     }
 

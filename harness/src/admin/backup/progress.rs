@@ -19,7 +19,7 @@ pub(super) struct Meter<'c> {
 
 impl<'c> Meter<'c> {
     pub(super) fn start(console: &'c mut dyn Console, step: &'c str, all_bytes: u64) -> Self {
-        console.say(format_args!(">>> {step} ({})", bytes(all_bytes)));
+        console.step(format_args!("{step} ({})", bytes(all_bytes)));
         Self { console, step, keys: None, done_bytes: 0, all_bytes, begun: Instant::now() }
     }
 

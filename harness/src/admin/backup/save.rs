@@ -38,7 +38,7 @@ pub fn backup(console: &mut dyn Console, entry: &str, access: &Access, directory
     let saved = Layout::at_rest(entry, access).and_then(|(mut survey, layout)| {
         let before = survey.readings();
         missed.extend(survivors(&survey, |id| before.get(id)).into_iter().map(|it| it.text));
-        missed.iter().for_each(|text| console.say(format_args!("[WARNING] The replica {text}. {RESCUE}.")));
+        missed.iter().for_each(|text| console.warn(format_args!("The replica {text}. {RESCUE}.")));
         let manifest = claim(directory).map_err(|e| at(directory, e))?;
         let unreadable = save(console, &survey, &layout, directory, &manifest).inspect_err(|_| {
             let _ = remove_dumps(directory).and_then(|()| fs::remove_file(directory.join(UNFINISHED)));
@@ -62,7 +62,7 @@ pub fn backup(console: &mut dyn Console, entry: &str, access: &Access, directory
             missed.join("; ")
         )));
     }
-    console.say(format_args!("[OK] The backup is in {}. No slot has moved meanwhile.", directory.display()));
+    console.ok(format_args!("The backup is in {}. No slot has moved meanwhile.", directory.display()));
     Ok(())
 }
 
@@ -154,7 +154,7 @@ fn receive_all(
     directory: &Path,
 ) -> io::Result<()> {
     let all = masters.len();
-    console.say(format_args!(">>> Asking {} for their data", counted(all, "master")));
+    console.step(format_args!("Asking {} for their data", counted(all, "master")));
     let access = Access { patience: access.patience.max(DUMP_TIMEOUT), ..access.clone() };
     let places: Vec<_> = masters.iter().map(|it| (it.peer.host.as_str(), it.peer.port, it.id)).collect();
     let (next, done, received, error) =
@@ -250,7 +250,7 @@ fn read_back(
             Err(e) => return Err(e),
         }
     }
-    warnings.iter().for_each(|text| console.say(format_args!("[WARNING] {text}.")));
+    warnings.iter().for_each(|text| console.warn(format_args!("{text}.")));
     if let Some(keys) = shards.iter().map(|shard| shard.keys).sum::<Option<u64>>() {
         console.say(format_args!(
             "Saved {} of {}.",

@@ -41,14 +41,12 @@ pub(super) fn explain_missing_failovers(console: &mut dyn Console, survey: &mut 
         let replicas: Vec<_> =
             survey.members.iter().filter(|m| m.master == Some(master)).map(|m| (m.id, m.address())).collect();
         if replicas.is_empty() {
-            console.say(format_args!(
-                "[WARNING] {address} has no replica that answers, so nothing replaces it."
-            ));
+            console.warn(format_args!("{address} has no replica that answers, so nothing replaces it."));
         }
         for (replica, at) in replicas {
             let why = obstacle(survey, &replica, Start::Failure)?
                 .unwrap_or_else(|| "it has not been elected yet".into());
-            console.say(format_args!("[WARNING] {at} does not replace {address}: {why}."));
+            console.warn(format_args!("{at} does not replace {address}: {why}."));
         }
     }
     Ok(())

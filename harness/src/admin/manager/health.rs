@@ -7,6 +7,7 @@ use std::sync::Arc;
 use slotproof_model::recipe::{Diagnosis, Trouble};
 use slotproof_model::{NodeId, SLOTS, SlotSet};
 
+use super::event::{Event, EventKind};
 use super::failover::explain_missing_failovers;
 use super::hidden::{self, Hidden};
 use super::jobs::{Job, Jobs, shown};
@@ -301,8 +302,8 @@ pub(crate) fn report_hidden(console: &mut dyn Console, survey: &mut Survey) -> i
             Ok(0) => {}
             Ok(keys) => {
                 let text = hidden::sentence(&master.address(), keys);
-                console.say(format_args!(
-                    "[WARNING] {text}. The lines above about single slots do not count these keys."
+                console.warn(format_args!(
+                    "{text}. The lines above about single slots do not count these keys."
                 ));
                 found = true;
             }
@@ -336,30 +337,32 @@ fn summary(console: &mut dyn Console, survey: &mut Survey) -> io::Result<()> {
             }
             (keys, masters) = (own.saturating_add(keys), masters + 1);
             let (address, short, slots) = (member.address(), &member.id.as_str()[..8], member.slots.len());
-            console.say(format_args!(
-                "{address} ({short}...) -> {own} keys | {slots} slots | {replicas} slaves."
-            ));
+            let text = format!("{address} ({short}...) -> {own} keys | {slots} slots | {replicas} slaves.");
+            console.event(&Event::new(EventKind::Keys, text).about(member, replicas).with_keys(own));
         }
     }
-    console.say(format_args!("[OK] {keys} keys in {masters} masters."));
+    console.event(&Event::new(EventKind::Ok, format!("{keys} keys in {masters} masters.")).with_keys(keys));
     console.say(format_args!("{:.2} keys per slot on average.", keys as f64 / f64::from(SLOTS)));
     Ok(())
 }
 
 /// Prints the state of a cluster in the words of `redis-cli`, with explanations below them.
 pub(crate) fn report(console: &mut dyn Console, survey: &Survey, health: &Health, owners: bool) {
-    console.detail(format_args!(">>> Performing Cluster Check (using node {})", survey.entry));
+    console.step_detail(format_args!("Performing Cluster Check (using node {})", survey.entry));
     for member in &survey.members {
-        console.detail(format_args!("{}", member.described(survey.replicas_of(&member.id))));
+        let replicas = survey.replicas_of(&member.id);
+        console.event(
+            &Event::new(EventKind::Node, member.described(replicas)).about(member, replicas).into_detail(),
+        );
     }
     for absent in &survey.absent {
         let role = if absent.is_master { "master" } else { "slave" };
-        console.say(format_args!("[WARNING] The {role} {} does not answer: {}", absent.id, absent.why));
+        console.warn(format_args!("The {role} {} does not answer: {}", absent.id, absent.why));
     }
     if health.agree() {
-        console.detail(format_args!("[OK] All nodes agree about slots configuration."));
+        console.ok_detail(format_args!("All nodes agree about slots configuration."));
     } else {
-        console.say(format_args!("[ERR] Nodes don't agree about configuration!"));
+        console.problem(format_args!("Nodes don't agree about configuration!"));
         for (viewer, node) in &health.strangers {
             console.detail(format_args!(
                 "    {} does not know {}.",
@@ -370,41 +373,41 @@ pub(crate) fn report(console: &mut dyn Console, survey: &Survey, health: &Health
         health.disagreements.iter().for_each(|d| console.detail(format_args!("    {d}.")));
     }
     for shard in &health.masterless {
-        console.say(format_args!("[ERR] A shard has no master: {}.", masterless::links(survey, shard)));
+        console.problem(format_args!("A shard has no master: {}.", masterless::links(survey, shard)));
     }
-    console.detail(format_args!(">>> Check for open slots..."));
+    console.step_detail(format_args!("Check for open slots..."));
     for member in survey.masters() {
         for (state, slots) in [("migrating", &member.migrating), ("importing", &member.importing)] {
             if !slots.is_empty() {
                 let (node, slots) = (member.address(), list(slots.keys()));
-                console.detail(format_args!("[WARNING] Node {node} has slots in {state} state {slots}."));
+                console.warn_detail(format_args!("Node {node} has slots in {state} state {slots}."));
             }
         }
     }
     if !health.open.is_empty() {
         let slots = health.open.iter().map(|o| &o.slot);
         let slots = if console.is_verbose() { list(slots) } else { shown(&set_of(slots.copied())) };
-        console.say(format_args!("[WARNING] The following slots are open: {slots}."));
+        console.warn(format_args!("The following slots are open: {slots}."));
         for open in &health.open {
             console.detail(format_args!("    slot {}: {}.", open.slot, open.story(survey)));
         }
     }
-    console.detail(format_args!(">>> Check slots coverage..."));
+    console.step_detail(format_args!("Check slots coverage..."));
     if health.uncovered.is_empty() {
-        console.detail(format_args!("[OK] All {SLOTS} slots covered."));
+        console.ok_detail(format_args!("All {SLOTS} slots covered."));
     } else {
-        console.say(format_args!("[ERR] Not all {SLOTS} slots are covered by nodes."));
+        console.problem(format_args!("Not all {SLOTS} slots are covered by nodes."));
         console.say(format_args!("    no node that answers owns {}.", ranges_text(&health.uncovered)));
     }
     if !owners {
         return;
     }
-    console.say(format_args!(">>> Check for multiple slot owners..."));
+    console.step(format_args!("Check for multiple slot owners..."));
     if health.shared.is_empty() {
-        console.say(format_args!("[OK] No multiple owners found."));
+        console.ok(format_args!("No multiple owners found."));
     }
     for (slot, owners) in &health.shared {
-        console.say(format_args!("[WARNING] Slot {slot} has {} owners:", owners.len()));
+        console.warn(format_args!("Slot {slot} has {} owners:", owners.len()));
         owners.iter().for_each(|id| console.say(format_args!("    {}", survey.called(id))));
     }
 }

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use super::{Console, Survey, failed};
+use super::{Console, Event, EventKind, Survey, failed};
 use crate::admin::reshard::Access;
 use crate::admin::resp::Value;
 
@@ -42,32 +42,27 @@ pub fn call(
     access: &Access,
 ) -> io::Result<()> {
     let (shown, hidden) = words.split_at(crate::admin::reshard::before_passwords(words));
-    console.say(format_args!(
-        ">>> Calling {}{}",
-        shown.join(" "),
-        if hidden.is_empty() { "" } else { " ..." }
-    ));
+    console.step(format_args!("Calling {}{}", shown.join(" "), if hidden.is_empty() { "" } else { " ..." }));
     let mut survey = Survey::take(entry, access)?;
     let mut failures: Vec<String> = survey.absent.iter().map(|a| a.why.clone()).collect();
-    for member in &mut survey.members {
+    let replicas = Vec::from_iter(survey.members.iter().map(|it| survey.replicas_of(&it.id)));
+    for (member, replicas) in survey.members.iter_mut().zip(replicas) {
         if which != NodeFilter::All && member.is_master() != (which == NodeFilter::Masters) {
             continue;
         }
         let address = member.address();
-        match member.peer.call(words) {
+        let (text, reply, error) = match member.peer.call(words) {
+            Ok(Value::Error(e)) => (format!("{address}: {e}"), None, Some(e)),
             Ok(reply) => {
-                if let Value::Error(e) = &reply {
-                    failures.push(format!("{address}: {e}"));
-                }
                 let mut text = String::new();
                 plain(&reply, &mut text);
-                console.say(format_args!("{address}: {}", text.trim_end_matches('\n')));
+                let text = text.trim_end_matches('\n');
+                (format!("{address}: {text}"), Some(text.into()), None)
             }
-            Err(e) => {
-                console.say(format_args!("{e}"));
-                failures.push(e.to_string());
-            }
-        }
+            Err(e) => (e.to_string(), None, Some(e.to_string())),
+        };
+        failures.extend(error.is_some().then(|| text.clone()));
+        console.event(&Event { reply, error, ..Event::new(EventKind::Reply, text).about(member, replicas) });
     }
     match &failures[..] {
         [] => Ok(()),

@@ -107,8 +107,8 @@ pub(crate) fn report(console: &mut dyn Console, survey: &Survey, all: &[Misplace
         let keys = counted(group.iter().map(|m| m.keys).fold(0, usize::saturating_add), "key");
         let slots = ranges_text(&set_of(group.iter().map(|m| m.slot)));
         let holder = survey.called(&group[0].holder);
-        console.say(format_args!(
-            "[WARNING] {holder} holds {keys} that no client finds: it does not own their slots {slots}."
+        console.warn(format_args!(
+            "{holder} holds {keys} that no client finds: it does not own their slots {slots}."
         ));
     }
 }

@@ -7,6 +7,7 @@
 pub(crate) mod candidate;
 pub(crate) mod choose;
 pub(crate) mod copies;
+mod event;
 mod failover;
 pub(crate) mod followers;
 pub(crate) mod forgotten;
@@ -43,6 +44,7 @@ use crate::admin::reshard::Keep;
 pub(crate) use crate::admin::reshard::{info, limits};
 
 pub use choose::{Rebalance, Reshard};
+pub use event::{Event, EventKind, EventNode};
 pub use failover::Way;
 pub(crate) use failover::obstacle;
 pub(crate) use health::wait_for_agreement;
@@ -77,6 +79,11 @@ const PAUSE: Duration = Duration::from_millis(100);
 pub trait Console {
     /// Prints a line, or several.
     fn say(&mut self, text: fmt::Arguments<'_>);
+
+    /// Reports an event. By default its line goes to [`Self::say`] or [`Self::detail`].
+    fn event(&mut self, event: &Event) {
+        if event.is_detail { self.detail(format_args!("{event}")) } else { self.say(format_args!("{event}")) }
+    }
 
     /// Whether the operator wants each step, and the long form of a plan.
     fn is_verbose(&self) -> bool {

@@ -97,7 +97,7 @@ impl<'a> Migration<'a> {
             }
             Place::Source { .. } if watch.atomic == Atomic::HandOver && !self.console.stopped() => {
                 let (job, said) = (watch.named(self.survey), watch.said(self.survey));
-                self.console.say(format_args!("[WARNING] The nodes have undone {job}. {said}"));
+                self.console.warn(format_args!("The nodes have undone {job}. {said}"));
                 Ok(())
             }
             Place::Source { from, .. } => Err(self.failure(&watch, from)),
@@ -137,9 +137,7 @@ impl<'a> Migration<'a> {
                         Err(e) if watch.id.is_none() => format!("It was not possible to start {job}: {e}"),
                         _ => format!("The nodes have undone {job}. {}", watch.said(self.survey)),
                     };
-                    self.console.say(format_args!(
-                        "[WARNING] {why}\nThe slots have not moved, so a new job follows."
-                    ));
+                    self.console.warn(format_args!("{why}\nThe slots have not moved, so a new job follows."));
                     std::thread::park_timeout(FIRST_PAUSE * (1 << (jobs - 1)));
                     place = transfer.settle(self.console, self.survey, false)?;
                     place = self.until_ready(transfer, place)?;
@@ -149,8 +147,8 @@ impl<'a> Migration<'a> {
                     }
                 }
                 _ if is_disturbed && jobs < MAX_JOBS && !self.console.stopped() => {
-                    self.console.say(format_args!(
-                        "[WARNING] A master has crashed or was replaced during {}. The slots have not \
+                    self.console.warn(format_args!(
+                        "A master has crashed or was replaced during {}. The slots have not \
                          moved, so a new job follows.",
                         watch.named(self.survey)
                     ));
@@ -201,7 +199,7 @@ impl<'a> Migration<'a> {
         let words: Vec<&str> = request.split(' ').collect();
         let (from, to) = (self.survey.called(&watch.from), self.survey.called(&watch.to));
         let (slots, keys) = (shown(&watch.slots), counted(watch.keys, "key"));
-        self.console.detail(format_args!(">>> Starting a job for {slots} with {keys} from {from} to {to}"));
+        self.console.step_detail(format_args!("Starting a job for {slots} with {keys} from {from} to {to}"));
         watch.is_own = true;
         let peer = self.survey.peer(&asked)?;
         match peer.call(&words)? {
@@ -326,7 +324,7 @@ impl<'a> Migration<'a> {
                 held.into_values().fold(0, usize::saturating_add)
             ));
         }
-        self.console.detail(format_args!("[OK] All nodes that answer agree that {to} owns the {slots}."));
+        self.console.ok_detail(format_args!("All nodes that answer agree that {to} owns the {slots}."));
         self.gate
             .iter()
             .filter(|_| may_lose && watch.keys > 0)

@@ -29,15 +29,15 @@ pub(super) fn wait_for_blacklists(
 ) -> io::Result<Answer> {
     let mut answer = ask(survey, id)?;
     if answer == Some(Answer::Denied) {
-        console.say(format_args!(
-            "[WARNING] CLUSTER FORGET is denied, so no blacklist can be seen. If {node} was removed in the last minute, \
+        console.warn(format_args!(
+            "CLUSTER FORGET is denied, so no blacklist can be seen. If {node} was removed in the last minute, \
              the cluster drops it again, and this command fails."
         ));
     }
     if answer != Some(Answer::Listed) {
         return Ok(answer.unwrap_or(Answer::NotListed));
     }
-    console.say(format_args!(">>> {node} was just removed. Waiting up to a minute, until it may join."));
+    console.step(format_args!("{node} was just removed. Waiting up to a minute, until it may join."));
     // That all members know the node does not end the wait: they do so for a moment after each MEET.
     within(BLACKLISTED, || {
         answer = ask(survey, id)?;

@@ -55,16 +55,16 @@ impl Claim {
                 )));
             }
             if !std::mem::replace(&mut has_waited, true) {
-                console.say(format_args!(
-                    ">>> Another run is changing the shard of {contested}. Waiting up to {WAIT_LIMIT:?} for its end."
+                console.step(format_args!(
+                    "Another run is changing the shard of {contested}. Waiting up to {WAIT_LIMIT:?} for its end."
                 ));
             }
             // Two runs that have seen each other must not try again at the same moment.
             thread::park_timeout(Duration::from_millis(100 + RandomState::new().hash_one(0) % 900));
         };
         if held.iter().any(|it| it.as_ref().is_none_or(|it| it.channel != CHANNEL)) {
-            console.say(format_args!(
-                "[WARNING] It is not known whether another run changes these shards. To exclude that, grant \
+            console.warn(format_args!(
+                "It is not known whether another run changes these shards. To exclude that, grant \
                  +subscribe +pubsub|numsub &{CHANNEL}."
             ));
         }

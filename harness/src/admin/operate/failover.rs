@@ -84,7 +84,7 @@ pub(super) fn promote(
     let attempts = if way == Way::Agreed { 2 } else { 1 };
     for attempt in 1..=attempts {
         if attempt > 1 {
-            console.say(format_args!("[WARNING] {entry} did not become a master. Trying once more."));
+            console.warn(format_args!("{entry} did not become a master. Trying once more."));
         }
         let master = survey.member(&id).and_then(|m| m.master);
         match (master, way) {
@@ -150,10 +150,8 @@ fn prepare(
         if is_role_known(survey, replica) { Ok(true) } else { go_on(console).map(|()| false) }
     })?;
     if let Some(absent) = survey.absent.iter().find(|it| it.id == master) {
-        console.say(format_args!(
-            "[WARNING] Only other nodes can tell whether slots of the master move: {}",
-            absent.why
-        ));
+        console
+            .warn(format_args!("Only other nodes can tell whether slots of the master move: {}", absent.why));
     }
     // A failover during a job can lose keys (H01, H02), and its pause can crash a Valkey target.
     jobs::none_at(console, survey, master)?;
@@ -196,7 +194,7 @@ fn await_link(
             copies::none_ahead(survey, &survey.sight(&[replica]), |_| true)?;
         }
         if !std::mem::replace(&mut is_waiting, true) {
-            console.say(format_args!(">>> Waiting until {at} has the data of its master"));
+            console.step(format_args!("Waiting until {at} has the data of its master"));
         }
         go_on(console).map(|()| false)
     })?;
@@ -259,13 +257,13 @@ fn warn(console: &mut dyn Console, survey: &mut Survey, replica: NodeId, way: Wa
     let entry = survey.entry.clone();
     let peer = survey.peer(&replica)?;
     if replication(peer)?.unlinked_seconds() == Some(u64::MAX) {
-        console.say(format_args!(
-            "[WARNING] {entry} has not reached its master since its start, so it may lack all keys."
+        console.warn(format_args!(
+            "{entry} has not reached its master since its start, so it may lack all keys."
         ));
     }
     if way == Way::Force && old_votes::are_possible(peer)? {
-        console.say(format_args!(
-            "[WARNING] If {entry} has asked for votes in the last two node timeouts, they may promote it only \
+        console.warn(format_args!(
+            "If {entry} has asked for votes in the last two node timeouts, they may promote it only \
              for a moment. The writes that it confirms then are lost."
         ));
     }

@@ -27,8 +27,8 @@ pub(super) fn wait_for(
     if count == 0 {
         return Ok(false);
     }
-    console.say(format_args!(
-        ">>> {} must end first. A job that does not advance is cancelled.",
+    console.step(format_args!(
+        "{} must end first. A job that does not advance is cancelled.",
         counted(count, "job")
     ));
     if !accepted(console, yes, "Do you want to wait for these jobs (yes/no)? ")? {
@@ -65,10 +65,10 @@ pub(super) fn cancel(
         let (ids, mut ending): (Vec<&str>, Vec<&str>) =
             (doomed.iter().map(|job| &*job.id).collect(), Vec::new());
         for (job, from) in doomed.iter().filter_map(|job| Some((job, job.from?))) {
-            console.say(format_args!(">>> Cancelling job {}", job.id));
+            console.step(format_args!("Cancelling job {}", job.id));
             match jobs::cancel(survey, job.atomic, (from, job.to), &job.id, &ids) {
                 Ok(_) => ending.push(&job.id),
-                Err(e) => console.say(format_args!("[WARNING] It cannot be cancelled without a risk: {e}.")),
+                Err(e) => console.warn(format_args!("It cannot be cancelled without a risk: {e}.")),
             }
         }
         within(END_LIMIT, || {
@@ -88,9 +88,9 @@ fn remove_left_overs(console: &mut dyn Console, survey: &mut Survey, jobs: &Jobs
     for (job, from) in
         jobs.all.iter().filter(|job| job.is_left_over()).filter_map(|job| Some((job, job.from?)))
     {
-        console.say(format_args!(">>> Removing the failed job {} from {}", job.id, survey.called(&from)));
+        console.step(format_args!("Removing the failed job {} from {}", job.id, survey.called(&from)));
         if let Err(e) = jobs::remove_left_over(survey, &from, &job.id) {
-            console.say(format_args!("[WARNING] It stays: {e}."));
+            console.warn(format_args!("It stays: {e}."));
         }
     }
 }

@@ -65,10 +65,7 @@ impl Halfway {
         let source_evicts = target_evicts && would_evict(operator, it.slot, &it.to, &it.from)?;
         let course = Course::by_room(target_evicts, source_evicts);
         if course != Course::Finish {
-            console.say(format_args!(
-                "[WARNING] {to} would evict keys to make room for those of slot {}.",
-                it.slot
-            ));
+            console.warn(format_args!("{to} would evict keys to make room for those of slot {}.", it.slot));
             not_explored(console, "limits of memory");
             if course == Course::TakeBack {
                 self.blocked.insert((it.from, it.to));
@@ -129,7 +126,7 @@ impl Halfway {
             let other = format!("With --take-back slot {} stays with {from} instead", it.slot);
             return Err(io::Error::new(error.kind(), format!("{error}\n{}. {other}", progress(at))));
         };
-        console.say(format_args!("[WARNING] The move from {from} to {to} cannot be finished: {why}"));
+        console.warn(format_args!("The move from {from} to {to} cannot be finished: {why}"));
         self.blocked.insert((it.from, it.to));
         self.take_back(console, survey, operator, slots, it, at)
     }
@@ -145,12 +142,12 @@ impl Halfway {
     ) -> io::Result<()> {
         let (slot, from, to) = (it.slot, survey.called(&it.from), survey.called(&it.to));
         let keys = operator.master(&it.to)?.keys_in_slot(slot)?;
-        console.say(format_args!(
-            ">>> Taking the move back: slot {slot} stays with {from}, and {to} holds {} of it.",
+        console.step(format_args!(
+            "Taking the move back: slot {slot} stays with {from}, and {to} holds {} of it.",
             counted(keys, "key")
         ));
         if would_evict(operator, slot, &it.to, &it.from)? {
-            console.say(format_args!("[WARNING] {from} will evict keys to make room for them."));
+            console.warn(format_args!("{from} will evict keys to make room for them."));
         }
         let repair = slots.checked(console, slot, it.from);
         if keys > 0 && !self.is_accepted {
@@ -173,8 +170,8 @@ impl Halfway {
         // A client that deletes a key before it is back leaves no trace but this count.
         match writes {
             _ if gathered.keys == 0 => {}
-            Err(why) => console.say(format_args!(
-                "[WARNING] It is not known whether clients have deleted keys of slot {slot} that are back now: {why}."
+            Err(why) => console.warn(format_args!(
+                "It is not known whether clients have deleted keys of slot {slot} that are back now: {why}."
             )),
             _ if operator.master(&it.from).and_then(count_writes).is_ok_and(|now| now == writes) => {}
             _ => slots.doubts.push(format!(

@@ -58,10 +58,10 @@ fn settle(
     let owner = survey.called(&owner);
     let share = format!("{} of the {}", missing.len(), counted(kept.key_count(), "key"));
     if missing.is_empty() {
-        console.say(format_args!(">>> Slot {slot} at {owner} lacks no key of its journal."));
+        console.step(format_args!("Slot {slot} at {owner} lacks no key of its journal."));
     } else if may_revive {
-        console.say(format_args!(
-            ">>> Restored {share} in the journal of slot {slot} at {owner}. No value was replaced."
+        console.step(format_args!(
+            "Restored {share} in the journal of slot {slot} at {owner}. No value was replaced."
         ));
     } else {
         let name = |key: &&[u8]| format!("\"{}\"", short(&key.escape_ascii().to_string()));

@@ -76,8 +76,8 @@ impl Transfer {
                 Err(Unsettled::Silent(id)) => {
                     let address = called(survey, &id);
                     if told.replace(id) != Some(id) {
-                        console.say(format_args!(
-                            "[WARNING] {address} does not answer. Waiting until its replica has replaced it, or until it runs again."
+                        console.warn(format_args!(
+                            "{address} does not answer. Waiting until its replica has replaced it, or until it runs again."
                         ));
                     }
                     (format!("{address} does not answer, and no replica has replaced it"), false)

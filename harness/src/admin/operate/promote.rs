@@ -58,7 +58,7 @@ pub(super) fn promote(
     let chosen = promotions(survey, shards)?;
     for (shard, promotion) in shards.iter().zip(&chosen) {
         let (links, master) = (links(survey, shard), survey.called(&promotion.master));
-        console.say(format_args!(">>> Fixing a shard without a master: {links}."));
+        console.step(format_args!("Fixing a shard without a master: {links}."));
         let takes = match promotion.slots.len() {
             0 => String::new(),
             slots => format!(", and takes {} without an owner", counted(slots, "slot")),

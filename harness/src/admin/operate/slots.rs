@@ -117,7 +117,7 @@ impl<'a> SlotRepairs<'a> {
         let keys = holders(survey, hidden, slots)?;
         let mut operator = self.look(survey, health, keys)?;
         for (done, slot) in slots.iter().enumerate() {
-            console.say(format_args!(">>> Fixing multiple owners for slot {slot}..."));
+            console.step(format_args!("Fixing multiple owners for slot {slot}..."));
             self.gather(console, survey, &mut operator, *slot, (done, slots.len()))?;
         }
         Ok(())
@@ -133,7 +133,7 @@ impl<'a> SlotRepairs<'a> {
         hidden: &Hidden,
         gives_up_masters: bool,
     ) -> io::Result<()> {
-        console.say(format_args!(">>> Fixing slots coverage..."));
+        console.step(format_args!("Fixing slots coverage..."));
         let keys = holders(survey, hidden, &health.uncovered.iter().map(u16::from).collect::<Vec<_>>())?;
         let mut groups: [Vec<u16>; 3] = Default::default();
         keys.iter().for_each(|(slot, held)| groups[held.len().min(2)].push(*slot));
@@ -142,7 +142,7 @@ impl<'a> SlotRepairs<'a> {
             forgotten::none_runs(survey)?;
         }
         let risk = survey.advice_without_slots().map_or(forgotten::UNSEEN.into(), |advice| advice + ".");
-        console.say(format_args!("[WARNING] {risk}"));
+        console.warn(format_args!("{risk}"));
         let mut operator = self.look(survey, health, keys)?;
         let mut sizes: BTreeMap<NodeId, usize> = survey.masters().map(|m| (m.id, m.slots.len())).collect();
         let mut declined = false;
@@ -175,7 +175,7 @@ impl<'a> SlotRepairs<'a> {
                     [slot] => format!("slot {slot}"),
                     _ => format!("slots {}", ranges_text(&set)),
                 };
-                console.say(format_args!(">>> Covering {slots} with {}", survey.called(&owner)));
+                console.step(format_args!("Covering {slots} with {}", survey.called(&owner)));
             }
         }
         // The result is ignored: if the cluster is still down, the next moves of keys report it.
@@ -211,7 +211,7 @@ impl<'a> SlotRepairs<'a> {
         let (all, mut halfway) = (health.open.len(), Halfway::new(self.how, take_back));
         for (done, open) in health.open.iter().enumerate() {
             let slot = open.slot;
-            console.say(format_args!(">>> Fixing open slot {slot}"));
+            console.step(format_args!("Fixing open slot {slot}"));
             let called = |ids: &[(NodeId, NodeId)]| {
                 ids.iter().map(|(id, _)| survey.called(id)).collect::<Vec<_>>().join(",")
             };
@@ -301,16 +301,16 @@ impl<'a> SlotRepairs<'a> {
         let name = survey.called(&owner);
         if owners > 1 {
             let keys = self.keys_at(slot, &owner);
-            console.say(format_args!(
-                ">>> Slot {slot} has {owners} owners. {name} keeps it, since it has {keys} of its keys."
+            console.step(format_args!(
+                "Slot {slot} has {owners} owners. {name} keeps it, since it has {keys} of its keys."
             ));
         }
         let repair = self.checked(console, slot, owner);
         let senders = || repair.steps.iter().filter_map(Step::keys).map(|(from, _)| from);
         for (from, keys) in senders().map(|from| (survey.called(&from), self.keys_at(slot, &from))) {
             if keys > 0 {
-                console.say(format_args!(
-                    ">>> Moving all the {keys} keys of slot {slot} from {from} to its owner {name}"
+                console.step(format_args!(
+                    "Moving all the {keys} keys of slot {slot} from {from} to its owner {name}"
                 ));
             }
         }
@@ -357,7 +357,7 @@ fn tell(
             let (at, owner) = (survey.called(at), survey.called(owner));
             slots
                 .iter()
-                .for_each(|slot| console.say(format_args!(">>> Telling {at} that {owner} owns slot {slot}")));
+                .for_each(|slot| console.step(format_args!("Telling {at} that {owner} owns slot {slot}")));
         }
     }
     operator.send_commands(slots, steps).map(|()| !steps.is_empty())

@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use slotproof_model::NodeId;
 
-use crate::admin::manager::{Console, JobProgress, Progress, Survey, Work};
+use crate::admin::manager::{Console, Event, JobProgress, Progress, Survey, Work};
 use crate::admin::observe::Reading;
 use crate::admin::reshard::{Checked, Move};
 
@@ -83,6 +83,10 @@ fn count(survey: &mut Survey, plan: &[Move]) -> io::Result<(u64, u64)> {
 impl Console for Tally<'_> {
     fn say(&mut self, text: fmt::Arguments<'_>) {
         self.console.say(text);
+    }
+
+    fn event(&mut self, event: &Event) {
+        self.console.event(event);
     }
 
     fn is_verbose(&self) -> bool {

@@ -20,6 +20,7 @@ pub(crate) use obstacle::obstacle;
 pub(crate) use record::{Phase, Record};
 pub(crate) use shards::{all_shards, leader, readings, shard, silent_replica, supposed_shard};
 
+use super::event::{Event, EventKind};
 use super::shell::quote;
 use super::{AGREEMENT, Console, Survey, failed, within};
 use crate::admin::observe::Reading;
@@ -80,14 +81,14 @@ impl Jobs {
         if self.all.is_empty() && self.unknown.is_empty() {
             return;
         }
-        console.say(format_args!(">>> Check for atomic migrations..."));
+        console.step(format_args!("Check for atomic migrations..."));
         for job in self.all.iter().rev().take(MAX_SHOWN) {
-            let mark = match job.status {
-                Status::Running | Status::Cancelled => "OK",
-                Status::Stuck(_) => "ERR",
-                Status::Failed | Status::Unconfirmed => "WARNING",
+            let kind = match job.status {
+                Status::Running | Status::Cancelled => EventKind::Ok,
+                Status::Stuck(_) => EventKind::Problem,
+                Status::Failed | Status::Unconfirmed => EventKind::Warning,
             };
-            console.say(format_args!("[{mark}] The {}.", job.sentence(survey)));
+            console.event(&Event::new(kind, format!("The {}.", job.sentence(survey))));
         }
         if self.all.len() > MAX_SHOWN {
             let more = self.all.len() - MAX_SHOWN;
@@ -98,7 +99,7 @@ impl Jobs {
 
     fn warn_of_unknown(&self, console: &mut dyn Console) {
         for why in self.unknown.iter().take(MAX_SHOWN) {
-            console.say(format_args!("[WARNING] It is not known whether a node has jobs: {why}."));
+            console.warn(format_args!("It is not known whether a node has jobs: {why}."));
         }
     }
 
