@@ -12,7 +12,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use slotproof_model::NodeId;
 
 use super::contents::omissions;
-use super::file;
+use super::file::{self, Seal};
 use super::layout::Layout;
 use super::manifest::{self, MANIFEST, OF_CLI, Shard, UNFINISHED, at};
 use super::progress::{Meter, PERIOD};
@@ -38,7 +38,7 @@ pub fn backup(console: &mut dyn Console, entry: &str, access: &Access, directory
     let saved = Layout::at_rest(entry, access).and_then(|(mut survey, layout)| {
         let before = survey.readings();
         missed.extend(survivors(&survey, |id| before.get(id)).into_iter().map(|it| it.text));
-        missed.iter().for_each(|text| console.say(format_args!("[WARNING] The replica {text}. {RESCUE}.")));
+        missed.iter().for_each(|text| console.warn(format_args!("The replica {text}. {RESCUE}.")));
         let manifest = claim(directory).map_err(|e| at(directory, e))?;
         let unreadable = save(console, &survey, &layout, directory, &manifest).inspect_err(|_| {
             let _ = remove_dumps(directory).and_then(|()| fs::remove_file(directory.join(UNFINISHED)));
@@ -62,7 +62,7 @@ pub fn backup(console: &mut dyn Console, entry: &str, access: &Access, directory
             missed.join("; ")
         )));
     }
-    console.say(format_args!("[OK] The backup is in {}. No slot has moved meanwhile.", directory.display()));
+    console.ok(format_args!("The backup is in {}. No slot has moved meanwhile.", directory.display()));
     Ok(())
 }
 
@@ -137,7 +137,7 @@ fn save(
         let (file, node, address) = (file_name(position), master.id.to_string(), master.address());
         let slots = master.slots.ranges().map(|(first, last)| (first.into(), last.into())).collect();
         let bytes = directory.join(&file).metadata()?.len();
-        Ok(Shard { file, node, address, slots, bytes, crc64: None, keys: None })
+        Ok(Shard { file, node, address, slots, bytes, crc64: None, keys: None, loaded: None })
     };
     let mut shards = masters.iter().enumerate().map(shard).collect::<io::Result<Vec<_>>>()?;
     let unreadable = read_back(console, directory, &mut shards)?;
@@ -154,7 +154,7 @@ fn receive_all(
     directory: &Path,
 ) -> io::Result<()> {
     let all = masters.len();
-    console.say(format_args!(">>> Asking {} for their data", counted(all, "master")));
+    console.step(format_args!("Asking {} for their data", counted(all, "master")));
     let access = Access { patience: access.patience.max(DUMP_TIMEOUT), ..access.clone() };
     let places: Vec<_> = masters.iter().map(|it| (it.peer.host.as_str(), it.peer.port, it.id)).collect();
     let (next, done, received, error) =
@@ -235,7 +235,10 @@ fn read_back(
     let sums =
         shards.iter().map(|it| file::checksum(directory, it, &mut meter)).collect::<io::Result<Vec<_>>>()?;
     let mut meter = Meter::start(console, "Reading the keys", size);
-    for (shard, (sum, is_confirmed)) in shards.iter_mut().zip(sums) {
+    for (shard, (sum, seal)) in shards.iter_mut().zip(sums) {
+        if seal == Seal::Wrong {
+            return Err(at(&directory.join(&shard.file), "it is damaged: its checksum is wrong"));
+        }
         shard.crc64 = Some(sum);
         match file::read(directory, shard, &shard.slot_set(), &mut meter, &mut |_, _| Ok(())) {
             Ok(summary) => {
@@ -243,11 +246,11 @@ fn read_back(
                 warnings.extend(omissions(shard, &summary));
             }
             // The file is what the server has sent, and has something that Slotproof lacks.
-            Err(e) if is_confirmed => unreadable = unreadable.or(Some(e)),
+            Err(e) if seal == Seal::Right => unreadable = unreadable.or(Some(e)),
             Err(e) => return Err(e),
         }
     }
-    warnings.iter().for_each(|text| console.say(format_args!("[WARNING] {text}.")));
+    warnings.iter().for_each(|text| console.warn(format_args!("{text}.")));
     if let Some(keys) = shards.iter().map(|shard| shard.keys).sum::<Option<u64>>() {
         console.say(format_args!(
             "Saved {} of {}.",
