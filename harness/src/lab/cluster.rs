@@ -3,6 +3,7 @@
 
 use std::fs::File;
 use std::io::{self, PipeReader};
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 use std::thread::JoinHandle;
@@ -32,6 +33,8 @@ pub enum Program {
 #[derive(Debug)]
 pub struct Node {
     program: Program,
+    /// The loopback address at which its next process listens.
+    pub(crate) host: Ipv4Addr,
     /// The port for clients. The port of the cluster bus is greater by 10000.
     pub port: u16,
     /// Its directory, which contains nodes.conf, the logs and the traces.
@@ -92,6 +95,17 @@ impl Cluster {
         Ok(self.nodes.len() - 1)
     }
 
+    /// Like [`Self::add`], on a host of its own: the node listens at this loopback address, and dials from it.
+    #[doc(hidden)]
+    pub fn add_at(&mut self, program: &Program, host: Ipv4Addr) -> io::Result<usize> {
+        let mut node = self.new_node(program)?;
+        node.host = host;
+        node.set_for_starts("bind-source-addr", &host.to_string());
+        node.start()?;
+        self.nodes.push(node);
+        Ok(self.nodes.len() - 1)
+    }
+
     /// Adds a node that has its ports and its directory. It runs after [`Node::restart`].
     pub(crate) fn add_stopped(&mut self, program: &Program) -> io::Result<()> {
         let node = self.new_node(program)?;
@@ -112,6 +126,7 @@ impl Cluster {
         let (program, leash) = (program.clone(), self.watchdog.leash());
         Ok(Node {
             program,
+            host: Ipv4Addr::LOCALHOST,
             port,
             dir,
             extra,
@@ -138,7 +153,7 @@ impl Cluster {
     pub fn meet(&self) -> io::Result<()> {
         let mut first = self.nodes[0].connect()?;
         for node in &self.nodes[1..] {
-            first.ask(&["CLUSTER", "MEET", "127.0.0.1", &node.port.to_string()])?;
+            first.ask(&["CLUSTER", "MEET", &node.host.to_string(), &node.port.to_string()])?;
         }
         let n = self.nodes.len();
         self.wait("everybody knows everybody", |c| {
@@ -274,7 +289,7 @@ impl Node {
         let mut command = on_port(program, self.port);
         command.args([
             "--bind",
-            "127.0.0.1",
+            &self.host.to_string(),
             "--cluster-enabled",
             "yes",
             "--dir",
@@ -315,7 +330,7 @@ impl Node {
 
     /// Returns its address, `127.0.0.1:port`.
     pub fn address(&self) -> String {
-        format!("127.0.0.1:{}", self.port)
+        format!("{}:{}", self.host, self.port)
     }
 
     /// Returns the port of its cluster bus.
