@@ -19,6 +19,7 @@ mod foreign_input;
 mod guarded;
 mod handover;
 mod hardened;
+mod heal;
 mod installed;
 mod limits;
 mod manual;

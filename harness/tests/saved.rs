@@ -274,3 +274,34 @@ fn a_plan_of_saved_views_finds_a_loss_and_is_never_safe() -> io::Result<()> {
     fits_a_screen(&out);
     Ok(())
 }
+
+#[test]
+fn views_show_wrong_addresses() -> io::Result<()> {
+    let others = String::from_iter((1..6).map(|me| format!("\n{}", view(me))));
+    for (text, found) in [
+        (view(0).replace("127.0.0.1:", "127.0.0.9:") + &others, "127.0.0.9:7000 in its own view"),
+        (view(0).replace("127.0.0.5:", "127.0.0.1:"), "both have the address 127.0.0.1:7000"),
+    ] {
+        let report = audit_saved(&read(&text)?)?.report;
+        assert_eq!(Vec::from_iter(report.findings.iter().map(|it| it.kind)), ["unreachable-address"]);
+        assert!(report.to_string().contains(found), "{report}");
+    }
+    // A node that has never been met does not know its address.
+    assert!(audit_saved(&read(&(view(0).replace("127.0.0.1:", ":") + &others))?)?.report.findings.is_empty());
+    Ok(())
+}
+
+#[test]
+fn a_finding_has_its_command_with_real_addresses() -> io::Result<()> {
+    let crowded = view(0).replace("127.0.0.2:7000@17000", "127.0.0.1:7001@17001");
+    let all = "127.0.0.1:7000 127.0.0.1:7001 127.0.0.3:7000 127.0.0.4:7000 127.0.0.5:7000 127.0.0.6:7000";
+    for (text, action, nodes) in
+        [(crowded, "arrange", all), (with_open_slot(&view(0)), "repair", "127.0.0.1:7000")]
+    {
+        let (audit, command) = (audit_saved(&read(&text)?)?, format!("slotproof cluster fix {nodes}"));
+        let remedies = &serde_json::to_value(&audit)?["findings"][0]["remedies"];
+        assert_eq!(*remedies, serde_json::json!([{ "action": action, "command": command }]));
+        assert!(audit.to_string().contains(&format!("    Run: {command}\n")), "{audit}");
+    }
+    Ok(())
+}

@@ -80,6 +80,8 @@ pub(super) struct Fixing {
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
     node: Vec<String>,
     #[command(flatten)]
+    discarding: Discarding,
+    #[command(flatten)]
     moves: Moves,
 }
 
@@ -87,6 +89,7 @@ impl Fixing {
     pub(super) fn options(&self) -> (FixOptions, MoveOptions) {
         let mut options = FixOptions::default();
         options.take_back = self.take_back;
+        options.discard_last_copy = self.discarding.discard_last_copy;
         options.restore_kept = self.restore_kept;
         options.new_addresses.clone_from(&self.node);
         options.wanted = Fix {

@@ -12,7 +12,7 @@ use slotproof::admin::operate;
 use super::backup::{Backup, Restore};
 use super::changes::{Discarding, Fixing, Promotion, Rebalancing, Resharding, Role};
 use super::console::{INTERRUPTED, Terminal, handle_signals};
-use super::entry::{Entry, Login};
+use super::entry::{Entry, Login, first_and_others};
 use super::json::{self, JsonLines};
 use super::replace::Replace;
 use super::{next, out};
@@ -111,9 +111,14 @@ enum Command {
     /// outdated views, and bring keys to the owners of their slots. Take back a move that cannot be
     /// finished, cancel an atomic migration that is stuck, and let in nodes that were restored from
     /// backups.
+    ///
+    /// With the addresses of all nodes it also corrects changed addresses, replaces recreated nodes,
+    /// makes empty nodes replicas, spreads masters and replicas over the hosts, and rebuilds a
+    /// cluster whose nodes have lost their nodes.conf.
     Fix {
-        #[command(flatten)]
-        at: Entry,
+        /// One node of the cluster, or all nodes: host:port, host port, or a URL.
+        #[arg(required = true, value_name = "HOST:PORT")]
+        at: Vec<String>,
         #[command(flatten)]
         how: Fixing,
     },
@@ -233,8 +238,9 @@ fn work(console: &mut dyn Console, args: &Cluster) -> io::Result<()> {
             operate::rebalance_with(console, &at.address(), &access, &wanted, &how)
         }
         Command::Fix { at, how } => {
-            let (options, how) = how.options();
-            operate::fix_with(console, &at.address(), &access, &options, &how)
+            let ((mut options, how), (entry, others)) = (how.options(), first_and_others(at));
+            options.other_nodes = others;
+            operate::fix_with(console, &entry, &access, &options, &how)
         }
         Command::Failover { at, how } => {
             operate::failover_with(console, &at.address(), how.way(), &access, &how.discarding.options())

@@ -111,6 +111,13 @@ impl Entry {
     }
 }
 
+/// Splits the words of `fix` into the first address and the further ones. A port may be a word of its own.
+pub(super) fn first_and_others(words: &[String]) -> (String, Vec<String>) {
+    let is_port = |word: &String| word.bytes().all(|byte| byte.is_ascii_digit());
+    let mut addresses = words.chunk_by(|_, next| is_port(next)).map(|parts| parts.join(":"));
+    (addresses.next().unwrap_or_default(), addresses.collect())
+}
+
 // The saved views that stand in for a cluster. (A doc comment would replace the text of the commands.)
 #[derive(Args, Debug)]
 pub(super) struct Files {

@@ -8,16 +8,17 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use slotproof::admin::manager::{Reshard, is_doubt};
+use slotproof::admin::operate::carry_out_among;
 use slotproof::admin::planner::{
-    Answer, By, Change, Faults, Limits, MoveTerms, Repair, SavedCluster, Server, Strategy, Tool, carry_out,
-    plan_repair, report_replacement, report_slots_with, report_with,
+    Answer, By, Change, Faults, Limits, MoveTerms, Repair, SavedCluster, Server, Strategy, Tool,
+    plan_repair_among, report_replacement, report_slots_with, report_with,
 };
 use slotproof::admin::reshard::Access;
 use slotproof::report::check::limits;
 
 use super::changes::{Discarding, Fixing, Promotion, Rebalancing, Resharding, Role};
 use super::console::Terminal;
-use super::entry::{Files, Login};
+use super::entry::{Files, Login, first_and_others};
 use super::next::{self, Planned, is_given};
 use super::out;
 use super::replace::Replacing;
@@ -36,7 +37,8 @@ Exit status:
 const NOT_FINISHED: u8 = 3;
 
 /// The options of `cluster fix`, each with what it does that a planned repair does not.
-const OF_FIX: [(&str, Option<&str>); 9] = [
+const OF_FIX: [(&str, Option<&str>); 10] = [
+    ("discard_last_copy", Some("replaces the keys of a node without nodes.conf by those of its master")),
     ("search_multiple_owners", None),
     ("timeout", None),
     ("pipeline", None),
@@ -151,8 +153,9 @@ enum What {
     /// Find the shortest list of commands that repairs the cluster without losing a key.
     #[command(mut_arg("yes", |it| it.help("Send the commands, unless another option of `cluster fix` is given")))]
     Fix {
-        #[command(flatten)]
-        at: At,
+        /// One node of the cluster, or all nodes, as for `slotproof cluster fix`.
+        #[arg(value_name = "HOST:PORT")]
+        at: Vec<String>,
         #[command(flatten)]
         how: Fixing,
     },
@@ -176,10 +179,11 @@ impl Plan {
     /// Returns the node that is asked first, and the node that joins or leaves. Each may be empty.
     fn nodes(&self) -> io::Result<(String, &str)> {
         let (at, node) = match &self.what {
-            What::Reshard { at, .. }
-            | What::Rebalance { at, .. }
-            | What::Fix { at, .. }
-            | What::Failover { at, .. } => (&at.at[..], ""),
+            What::Reshard { at, .. } | What::Rebalance { at, .. } | What::Failover { at, .. } => {
+                (&at.at[..], "")
+            }
+            What::Fix { at, .. } if self.entry.is_none() => return Ok((first_and_others(at).0, "")),
+            What::Fix { at, .. } => (&at[..], ""),
             What::AddNode { node, at, .. } => (&at.at[..], node.as_str()),
             What::DelNode { words, .. } | What::Replace { words, .. } => {
                 words.split_last().map(|(node, at)| (at, node.as_str())).unwrap_or_default()
@@ -263,7 +267,9 @@ fn work(args: &Plan) -> io::Result<ExitCode> {
         What::Fix { .. } | What::Replace { .. } if saved.is_some() => {
             Err(io::Error::other("saved views do not show the keys: plan this on the live cluster"))
         }
-        What::Fix { how, .. } => return fix(args, &entry, &access, &limits, how.options().1.yes),
+        What::Fix { at, how } => {
+            return fix(args, &entry, &first_and_others(at).1, &access, &limits, how.options().1.yes);
+        }
         What::Replace { .. } => report_replacement(&entry, node, &access, &limits),
         What::Reshard { how, .. } => match (how.named_slots(), &saved) {
             (Some(slots), Some(saved)) => saved.report_slots(slots, &limits, args.by, terms.strategy),
@@ -311,14 +317,21 @@ fn show(args: &Plan, planned: &Planned<'_>) -> io::Result<ExitCode> {
 }
 
 /// Prints the repair, or carries it out.
-fn fix(args: &Plan, entry: &str, access: &Access, limits: &Limits, yes: bool) -> io::Result<ExitCode> {
+fn fix(
+    args: &Plan,
+    entry: &str,
+    others: &[String],
+    access: &Access,
+    limits: &Limits,
+    yes: bool,
+) -> io::Result<ExitCode> {
     let given = Vec::from_iter(OF_FIX.into_iter().filter(|(id, _)| is_given(id)));
     // The planned commands could do the opposite of such an option, so they are not sent then.
     if yes && given.is_empty() {
-        carry_out(&mut Terminal::new()?, entry, access, limits, true)?;
+        carry_out_among(&mut Terminal::new()?, entry, others, access, limits, true)?;
         return Ok(ExitCode::SUCCESS);
     }
-    let repair = plan_repair(entry, access, limits);
+    let repair = plan_repair_among(entry, others, access, limits);
     let is_needed = !repair.as_ref().is_ok_and(Repair::is_healthy);
     let mut last =
         Vec::from_iter(yes.then(|| "Nothing was sent: only cluster fix applies these options.".to_string()));
@@ -328,7 +341,8 @@ fn fix(args: &Plan, entry: &str, access: &Access, limits: &Limits, yes: bool) ->
             effect.map(|it| format!("[WARNING] Not in this plan: with --{option}, cluster fix {it}.")),
         );
     }
-    let words = args.words(entry, "");
+    let mut words = args.words(entry, "");
+    words.splice(1..1, others.iter().cloned());
     match &repair {
         _ if !is_needed => {}
         Err(_) if given.is_empty() => {}

@@ -177,7 +177,7 @@ fn a_planned_repair_reads_journals_too() -> io::Result<()> {
     source.ask(&format!("CLUSTER SETSLOT 15495 MIGRATING {}", successor.id()?))?;
     place_journal(&cluster, "batch", "journal")?;
     plan(&[], 1, "may lack the keys in")?;
-    plan(&["--yes"], 0, "[OK] The cluster is in order.")?;
+    plan(&["--yes"], 0, "[OK] The slots need no further repair. The audit still reports: unreachable-node")?;
     has_keys(successor, "{a}", &KEYS)?;
     successor.ask("FLUSHALL")?;
     let kept = place_journal(&cluster, "batch", "kept")?;

@@ -4,14 +4,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-use slotproof_model::NodeId;
+use slotproof_model::{Flags, NodeId};
 
 use super::facts::AllFacts;
 use super::kind::{Further, Kind};
 use super::report::{Detail, Findings};
 use crate::admin::manager::info::{Told, refusal};
 use crate::admin::manager::parallel::side_by_side;
-use crate::admin::manager::{Member, Survey};
+use crate::admin::manager::{Member, Seen, Survey, moved};
 use crate::admin::reshard::{Access, Peer, short};
 use crate::admin::resp::Value;
 
@@ -117,6 +117,53 @@ pub(super) fn examine(survey: &Survey, facts: &AllFacts, findings: &mut Findings
                     format!("{teller} sends clients to {address} for the node that answers at {node}: {why}");
                 findings.add(Further::UnreachableAddress, Detail::at(&[&teller, &node], text));
             }
+        }
+    }
+}
+
+/// Whether a node gives clients another address than its peers have for it, and does not answer there.
+pub(crate) fn has_outdated_address(survey: &Survey) -> bool {
+    let differing = survey.members.iter().filter(|node| moved::other_address(survey, node).is_some());
+    let mut own =
+        differing.filter_map(|node| node.peer.known_as.clone().map(|(ip, port)| (node.id, ip, port)));
+    own.any(|endpoint| matches!(visit(&endpoint, &survey.access), Found::Nothing(_)))
+}
+
+/// Finds the wrong addresses that views show without a connection: two for one node, or one for two.
+pub(super) fn compare(survey: &Survey, findings: &mut Findings) {
+    let members = survey.addresses();
+    let has_address = |it: &&Seen| !it.address.ip.is_empty() && !it.flags.any(Flags::NOADDR);
+    let (mut of_node, mut of_address) =
+        (BTreeMap::<_, BTreeMap<_, _>>::new(), BTreeMap::<_, BTreeMap<_, _>>::new());
+    for viewer in survey.viewers() {
+        for seen in viewer.view.iter().filter(has_address).filter(|it| members.contains_key(&it.id)) {
+            // With TLS, the port for clients depends on how a view was read. That of the bus does not.
+            of_node
+                .entry(seen.id)
+                .or_default()
+                .entry((&seen.address.ip, seen.address.cport))
+                .or_insert((viewer, seen));
+            of_address
+                .entry((&seen.address.ip, seen.address.port, seen.address.cport))
+                .or_default()
+                .insert(seen.id, seen);
+        }
+    }
+    for (id, lines) in of_node.iter().filter(|(_, lines)| lines.len() > 1) {
+        let line = |(viewer, seen): &(&Member, &Seen)| match viewer.id == *id {
+            true => format!("{} in its own view", seen.at()),
+            false => format!("{} in the view of {}", seen.at(), viewer.address()),
+        };
+        let lines = Vec::from_iter(lines.values().take(MAX_FOR_NODE).map(line)).join(", and ");
+        findings.add(
+            Further::UnreachableAddress,
+            Detail::at(&[&members[id]], format!("{id} has the address {lines}")),
+        );
+    }
+    for nodes in of_address.values() {
+        if let [first, second, ..] = Vec::from_iter(nodes.values())[..] {
+            let text = format!("{} and {} both have the address {}", first.id, second.id, first.at());
+            findings.add(Further::UnreachableAddress, Detail::at(&[&first.at()], text));
         }
     }
 }

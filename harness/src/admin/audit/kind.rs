@@ -97,7 +97,7 @@ impl From<Further> for About {
                 "Clients are sent to an address at which the node does not answer, seen from this machine.",
                 &["S6"],
                 "Correct cluster-announce-ip, cluster-announce-port, cluster-announce-hostname or \
-                 cluster-preferred-endpoint-type. If the node has moved: slotproof cluster fix ENTRY --node HOST:PORT",
+                 cluster-preferred-endpoint-type. If the node has moved: slotproof cluster fix ENTRY",
             ),
             Further::ReplicaLacksWrite => (
                 "replica-lacks-write",
@@ -148,7 +148,7 @@ impl From<Further> for About {
                 Risk,
                 "A removed node still copies a master. It confirms writes, cannot be elected, and prevents a hand-over.",
                 &[],
-                "Stop that node. To use it again, send it CLUSTER RESET, and then: slotproof cluster add-node NODE ENTRY",
+                "Stop that node. To use it again, run slotproof cluster fix with its address",
             ),
             Further::StuckMigration => (
                 "stuck-migration",
@@ -233,7 +233,8 @@ impl Kind {
                 &["L4"],
                 &[],
                 "Start the node. If it runs at a new address, slotproof cluster fix ENTRY --node HOST:PORT \
-                 introduces it again with CLUSTER MEET. If it has failed permanently, remove it: slotproof \
+                 introduces it again with CLUSTER MEET. If it was recreated, give fix the addresses of all nodes. \
+                 If it has failed permanently, remove it: slotproof \
                  cluster del-node ENTRY ID. slotproof cluster info ENTRY says why no replica has replaced a \
                  master",
             ),
@@ -369,7 +370,7 @@ impl Kind {
                 "No replica of a master answers. If the master fails permanently, its slots are not served.",
                 &["L4"],
                 &[],
-                "slotproof cluster add-node NEW ENTRY --master-id ID",
+                "Give the master a replica: an empty node, or one that another master can spare",
             ),
             Self::ShardOnOneHost => (
                 "shard-on-one-host",
@@ -377,7 +378,7 @@ impl Kind {
                 "A master and all its replicas are on one host, and would be lost with it.",
                 &["L4"],
                 &[],
-                "Add a replica on another host: slotproof cluster add-node NEW ENTRY --master-id ID",
+                "Give the master a replica on another host",
             ),
             Self::MajorityOnOneHost => (
                 "majority-on-one-host",
@@ -385,7 +386,7 @@ impl Kind {
                 "Without one host there is no majority of masters, and no replica can replace a master.",
                 &["L4"],
                 &["H34"],
-                "Let a replica on another host replace a master: slotproof cluster failover REPLICA",
+                "Let a replica on another host replace a master. This needs nodes on at least three hosts",
             ),
             Self::KnownBug => (
                 "known-bug",

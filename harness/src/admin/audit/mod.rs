@@ -5,16 +5,20 @@
 //! not answer.
 
 mod addresses;
+pub(crate) mod cure;
 mod facts;
 mod kind;
 mod meanings;
 mod migrations;
 mod ready;
+mod remedy;
 mod report;
 mod saved;
 mod severity;
 mod shards;
 mod slots;
+pub(crate) mod spread;
+pub(crate) mod verdict;
 pub(crate) mod versions;
 mod views;
 
@@ -23,8 +27,10 @@ use std::time::{Duration, Instant};
 
 use slotproof_model::recipe::LastCopy;
 
+pub(crate) use addresses::has_outdated_address;
 pub use kind::{About, Kind, Level, kinds};
 pub use migrations::{Audit, Migration, MigrationStatus};
+pub use remedy::{Action, Remedy};
 pub use report::{Detail, Finding, Report};
 pub use saved::audit_saved;
 pub use severity::Severity;

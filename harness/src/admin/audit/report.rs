@@ -2,12 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::sync::Arc;
 
 use serde::{Serialize, Serializer};
 
 use super::facts::AllFacts;
 use super::kind::{About, Kind, Level, kinds};
 use super::meanings;
+use super::remedy::Remedy;
 use super::severity::Severity;
 use crate::admin::manager::shell::quote;
 use crate::admin::manager::{SavedViews, Survey, counted};
@@ -19,6 +21,8 @@ pub(super) const MAX_DETAILS: usize = 1000;
 pub(super) const MAX_SHOWN: usize = 10;
 /// A case with more known bugs than this only counts them, unless it is printed with `{:#}`.
 const MAX_BUGS: usize = 3;
+const STRANDED: &str = "This node has keys and knows no other node, as after the loss of its nodes.conf. Give \
+    fix the addresses of all nodes of its cluster";
 
 /// One case of a finding.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -39,9 +43,23 @@ pub struct Detail {
     /// Hazards of this case, in addition to those of its kind.
     #[serde(skip)]
     pub(super) hazards: Vec<&'static str>,
+    /// Cases share a remedy, because its command may name all nodes.
+    #[serde(skip)]
+    pub(super) remedy: Option<Arc<Remedy>>,
 }
 
 impl Detail {
+    /// Describes a finding in one line: by this case, the number of further ones, and its command.
+    pub(super) fn line(&self, kind: &str, further: usize) -> String {
+        let more = if further > 0 { format!(" (and {further} more)") } else { String::new() };
+        let run = self.command().map(|command| format!(" Run: {command}")).unwrap_or_default();
+        format!("{kind}: {}{more}.{run}", self.text)
+    }
+
+    fn command(&self) -> Option<&str> {
+        self.remedy.as_ref()?.command.as_deref()
+    }
+
     /// A case that concerns these nodes.
     pub(super) fn at(nodes: &[&str], text: String) -> Self {
         Self { text, nodes: nodes.iter().map(ToString::to_string).collect(), ..Self::default() }
@@ -74,6 +92,26 @@ impl Finding {
     pub fn severity(&self) -> Severity {
         Severity::of(self.kind, self.level)
     }
+
+    /// Returns the different remedies of its cases.
+    pub fn remedies(&self) -> Vec<&Remedy> {
+        Vec::from_iter(BTreeSet::from_iter(self.details.iter().filter_map(|it| it.remedy.as_deref())))
+    }
+
+    /// Describes it in one line, with what to do.
+    pub(crate) fn brief(&self) -> String {
+        let first = self.details.first().cloned().unwrap_or_default();
+        let advice =
+            if first.command().is_none() { format!(" To do: {}.", self.remedy) } else { String::new() };
+        format!("[{}] {}{advice}", self.label(), first.line(self.kind, self.count.saturating_sub(1)))
+    }
+
+    fn label(&self) -> &'static str {
+        match self.level {
+            Level::Fault => "PROBLEM",
+            Level::Risk => "RISK",
+        }
+    }
 }
 
 /// A finding in JSON. [`Finding`] is released, so it cannot get the severity as a field.
@@ -86,6 +124,7 @@ struct FindingFields<'a> {
     properties: &'a [&'static str],
     hazards: &'a [&'static str],
     remedy: &'a str,
+    remedies: Vec<Remedy>,
     count: usize,
     details: &'a [Detail],
 }
@@ -94,8 +133,20 @@ impl Serialize for Finding {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let Self { kind, level, meaning, properties, hazards, remedy, count, details } = self;
         let (level, severity, count) = (*level, self.severity(), *count);
-        FindingFields { kind, level, severity, meaning, properties, hazards, remedy, count, details }
-            .serialize(serializer)
+        let remedies = self.remedies().into_iter().cloned().collect();
+        FindingFields {
+            kind,
+            level,
+            severity,
+            meaning,
+            properties,
+            hazards,
+            remedy,
+            remedies,
+            count,
+            details,
+        }
+        .serialize(serializer)
     }
 }
 
@@ -142,19 +193,37 @@ impl Findings {
 
 impl Report {
     pub(super) fn new(survey: &Survey, facts: &AllFacts, mut findings: Findings) -> Self {
+        let is_stranded =
+            survey.members.len() + survey.absent.len() == 1 && facts.values().any(|it| it.keys > Some(0));
         let finding = |about: About| {
-            let (count, details) = findings.0.remove(about.name)?;
+            let (count, mut details) = findings.0.remove(about.name)?;
+            let mut last = None;
+            for detail in details.iter_mut().filter(|it| it.remedy.is_none()) {
+                let remedy = Remedy::of(&about, detail, survey, is_stranded);
+                last = last.filter(|last| *last == remedy).or(Some(remedy));
+                detail.remedy.clone_from(&last);
+            }
+            let mut remedy = about.remedy.replace("ENTRY", &quote(&survey.entry));
+            if let [Detail { nodes, .. }] = &details[..]
+                && let Some(replica) =
+                    nodes.last().filter(|it| survey.find(it).is_some_and(|it| !it.is_master()))
+            {
+                remedy = remedy.replace("failover REPLICA", &format!("failover {}", quote(replica)));
+            }
             let own: BTreeSet<&'static str> = details.iter().flat_map(|d| d.hazards.clone()).collect();
             let needs_owners =
                 matches!(Kind::named(about.name), Some(Kind::SlotWithoutOwner | Kind::MisplacedKeys));
-            let advice = survey.advice_without_slots().filter(|_| needs_owners);
+            let advice = is_stranded
+                .then(|| STRANDED.into())
+                .or_else(|| survey.advice_without_slots())
+                .filter(|_| needs_owners);
             Some(Finding {
                 kind: about.name,
                 level: about.level,
                 meaning: about.meaning,
                 properties: about.properties.to_vec(),
                 hazards: about.hazards.iter().copied().chain(own).collect(),
-                remedy: advice.unwrap_or_else(|| about.remedy.replace("ENTRY", &quote(&survey.entry))),
+                remedy: advice.unwrap_or(remedy),
                 count,
                 details,
             })
@@ -177,11 +246,7 @@ impl Report {
 
 impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let level = match self.level {
-            Level::Fault => "PROBLEM",
-            Level::Risk => "RISK",
-        };
-        writeln!(f, "[{level}] {}: {}", self.kind, self.meaning)?;
+        writeln!(f, "[{}] {}: {}", self.label(), self.kind, self.meaning)?;
         let is_short = !f.alternate() && self.details.iter().any(|detail| detail.hazards.len() > MAX_BUGS);
         for detail in self.details.iter().take(MAX_SHOWN) {
             let line = match detail.text.split_once(": ").filter(|_| is_short) {
@@ -207,6 +272,9 @@ impl fmt::Display for Finding {
         }
         writeln!(f, "    Severity: {}.", self.severity())?;
         writeln!(f, "    To do: {}.", self.remedy)?;
+        for command in self.remedies().iter().filter_map(|it| it.command.as_ref()).take(MAX_SHOWN) {
+            writeln!(f, "    Run: {command}")?;
+        }
         let hazards = self.hazards.iter().filter(|_| !is_short);
         let names: Vec<&str> = self.properties.iter().chain(hazards).copied().collect();
         if names.is_empty() { Ok(()) } else { writeln!(f, "    Read: slotproof explain {}", names.join(" ")) }

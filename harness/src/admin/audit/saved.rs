@@ -8,7 +8,7 @@ use super::facts::{AllFacts, Facts};
 use super::kind::Kind;
 use super::migrations::Audit;
 use super::report::{Detail, Findings, Report};
-use super::{shards, slots, views};
+use super::{addresses, shards, slots, views};
 use crate::admin::manager::{Health, Member, SavedViews, Seen, counted, set_of};
 
 /// Audits a cluster without a connection. [`Audit::cannot_tell`] says what that leaves open.
@@ -24,6 +24,7 @@ pub fn audit_saved(saved: &SavedViews) -> io::Result<Audit> {
     views::examine(&survey, &health, &mut findings);
     slots::examine(&survey, &health, &facts, &mut findings);
     shards::examine(&survey, &health, &facts, &mut findings);
+    addresses::compare(&survey, &mut findings);
     for absent in &survey.absent {
         findings.add(Kind::UnreachableNode, Detail::at(&[&absent.address], absent.why.clone()));
     }

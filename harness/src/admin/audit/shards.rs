@@ -1,13 +1,13 @@
 //! Examines masters and their replicas: would each shard survive the loss of a node or a host?
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use slotproof_model::NodeId;
 
 use super::facts::AllFacts;
 use super::kind::{Further, Kind};
-use super::report::{Detail, Findings, listed};
+use super::report::{Detail, Findings};
+use super::spread;
 use crate::admin::manager::candidate::Start;
+use crate::admin::manager::placement::Placement;
 use crate::admin::manager::{Health, Member, Survey, counted, masterless, replicas};
 use crate::admin::observe::Link;
 
@@ -31,9 +31,6 @@ pub(super) fn examine(survey: &Survey, health: &Health, facts: &AllFacts, findin
             replica(survey, facts, member, findings);
         }
     }
-    for master in survey.masters().filter(|m| !m.slots.is_empty()) {
-        shard(survey, master, findings);
-    }
     let answering = survey.masters().filter(|m| !m.slots.is_empty()).map(|m| (m.id, m.address()));
     for (id, address) in answering.chain(survey.missed().map(|absent| (absent.id, absent.address.clone()))) {
         successors(survey, facts, &id, &address, findings);
@@ -42,7 +39,14 @@ pub(super) fn examine(survey: &Survey, health: &Health, facts: &AllFacts, findin
         let detail = Detail::at(&[&survey.called(&marks.replica)], marks.text);
         findings.add(Kind::OpenSlot, Detail { slot: marks.slots.first().copied(), ..detail });
     }
-    majority(survey, findings);
+    let is_empty = |id: &NodeId| facts.get(id).is_none_or(|it| it.keys.unwrap_or(0) == 0);
+    let idle = survey.members.iter().filter(|it| survey.is_idle(it)).map(|it| it.id).filter(is_empty);
+    let seats = survey.seats();
+    for (kind, detail) in
+        spread::findings(&Placement::new(&seats, survey.silent_owners()), &Vec::from_iter(idle))
+    {
+        findings.add(kind, detail);
+    }
 }
 
 fn replica(survey: &Survey, facts: &AllFacts, replica: &Member, findings: &mut Findings) {
@@ -70,20 +74,6 @@ fn replica(survey: &Survey, facts: &AllFacts, replica: &Member, findings: &mut F
     if let (Some(0), Some(n @ 1..)) = (keys(own), keys(its)) {
         let text = format!("{address} has no keys, and its master {} has {n}{state}", master.address());
         findings.add(Kind::ReplicaWithoutData, Detail::at(&[&address, &master.address()], text));
-    }
-}
-
-fn shard(survey: &Survey, master: &Member, findings: &mut Findings) {
-    let address = master.address();
-    let replicas: Vec<&Member> = survey.members.iter().filter(|m| m.master == Some(master.id)).collect();
-    if replicas.is_empty() {
-        let text =
-            format!("{address} has {} and no replica that answers", counted(master.slots.len(), "slot"));
-        findings.add(Kind::MasterWithoutReplica, Detail::at(&[&address], text));
-    } else if replicas.iter().all(|r| r.host() == master.host()) {
-        let nodes: Vec<String> = [master].into_iter().chain(replicas).map(Member::address).collect();
-        let text = format!("{} are on host {}", listed(&nodes), master.host());
-        findings.add(Kind::ShardOnOneHost, Detail { nodes, text, ..Detail::default() });
     }
 }
 
@@ -129,28 +119,4 @@ fn without_slots(
         "{address} {what} and owns no slot. It has no replica that is elected in place of a master without slots"
     );
     findings.add(Further::MasterNotReplaceable, Detail::at(&[&address], text));
-}
-
-/// Finds hosts without which the remaining masters could not elect a replica.
-fn majority(survey: &Survey, findings: &mut Findings) {
-    let mut hosts: BTreeMap<&str, BTreeSet<NodeId>> = BTreeMap::new();
-    for master in survey.masters().filter(|m| !m.slots.is_empty()) {
-        hosts.entry(master.host()).or_default().insert(master.id);
-    }
-    let voting: usize = hosts.values().map(BTreeSet::len).sum();
-    let all = voting + survey.absent.iter().filter(|a| a.is_master && a.has_slots).count();
-    let needed = all / 2 + 1;
-    for (host, masters) in hosts {
-        let left = voting - masters.len();
-        if left < needed {
-            let nodes: Vec<String> = masters.iter().map(|id| survey.called(id)).collect();
-            let text = format!(
-                "without host {host}, {left} of {all} masters would be left to vote, and {needed} votes \
-                 are needed: {} {} there",
-                listed(&nodes),
-                if nodes.len() == 1 { "is" } else { "are" }
-            );
-            findings.add(Kind::MajorityOnOneHost, Detail { nodes, text, ..Detail::default() });
-        }
-    }
 }

@@ -128,7 +128,7 @@ pub(crate) fn promotions(survey: &mut Survey, shards: &[Vec<NodeId>]) -> io::Res
 }
 
 /// Returns the replica with the newest data.
-fn newest(survey: &mut Survey, replicas: &[NodeId]) -> io::Result<NodeId> {
+pub(crate) fn newest(survey: &mut Survey, replicas: &[NodeId]) -> io::Result<NodeId> {
     let mut told = Vec::with_capacity(replicas.len());
     for id in replicas {
         let info = Reading::of_info(survey.peer(id)?)?;

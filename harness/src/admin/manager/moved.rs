@@ -13,6 +13,7 @@ use slotproof_model::{Address, Flags, NodeId};
 use super::info::directive;
 use super::survey::{Member, Seen, Survey};
 use super::{Console, JOINING, failed, within};
+use crate::admin::observe::{Link, Reading};
 
 /// A node at an address that the operator has named.
 struct Named {
@@ -46,6 +47,46 @@ impl Named {
 /// nodes do not reach each other.
 pub(crate) fn introduce(console: &mut dyn Console, survey: &mut Survey, given: &[String]) -> io::Result<()> {
     let mut named = verified(survey, given)?;
+    // Masters that meet share their old suspicions, and mark others as failed. A replica that heard of
+    // that would be elected, perhaps without the last writes. So replicas come when the marks are gone.
+    let nodes = || survey.members.iter().chain(named.values().map(|it| &it.member));
+    let owner = nodes().find(|it| !it.slots.is_empty()).map(Member::address);
+    if let Some(owner) = owner.filter(|_| nodes().any(|it| !it.is_master())) {
+        let mut core = Survey::take(&owner, &survey.access)?;
+        let (mut first, rest) =
+            named.into_iter().partition(|(id, it)| it.member.is_master() || core.member(id).is_some());
+        tell(console, &mut core, &mut first)?;
+        within(JOINING, || {
+            let now = core.again()?;
+            Ok(now.masters().all(|it| !now.is_suspected(&it.id)))
+        })?;
+        named = first.into_iter().chain(rest).collect();
+    }
+    tell(console, survey, &mut named)
+}
+
+/// Returns the replicas that still dial an old address of their masters, each with its master. Redis
+/// does so if it has learnt the new address from gossip.
+pub(crate) fn misdirected(survey: &mut Survey) -> Vec<(NodeId, NodeId)> {
+    let pair = |replica: &mut Member| {
+        let master = replica.seen(&replica.master?).filter(|it| !it.flags.any(Flags::NOADDR))?.clone();
+        let reading = Reading::take_sections(&mut replica.peer, &["replication"]).ok()?;
+        let is_right = reading.field("master_host")? == &*master.address.ip
+            && [master.address.port, master.address.pport]
+                .map(u64::from)
+                .contains(&reading.number("master_port")?);
+        (reading.link()? == Link::Down && !is_right).then_some((replica.id, master.id))
+    };
+    let mut pairs = Vec::from_iter(survey.members.iter_mut().filter_map(pair));
+    pairs.retain(|(_, master)| survey.member(master).is_some_and(Member::is_master));
+    pairs
+}
+
+fn tell(
+    console: &mut dyn Console,
+    survey: &mut Survey,
+    named: &mut BTreeMap<NodeId, Named>,
+) -> io::Result<()> {
     let addresses: BTreeMap<NodeId, Address> =
         named.iter().map(|(id, it)| (*id, it.address.clone())).collect();
     let numeric: BTreeMap<NodeId, String> = named.iter().map(|(id, it)| (*id, it.numeric.clone())).collect();
@@ -167,19 +208,20 @@ fn unanswered(
     Ok(problem)
 }
 
+/// Returns a peer and its address for a node, if the node itself has another IP address.
+pub(crate) fn other_address<'a>(survey: &'a Survey, node: &Member) -> Option<(&'a Member, &'a Address)> {
+    let mut lines =
+        survey.viewers().filter(|it| it.id != node.id).filter_map(|it| Some((it, it.seen(&node.id)?)));
+    let (peer, seen) = lines.find(|(_, seen)| !seen.flags.any(Flags::NOADDR))?;
+    (node.seen(&node.id)?.address.ip != seen.address.ip).then_some((peer, &seen.address))
+}
+
 /// A node without `cluster-announce-ip` learns its own address from a MEET, and gives it to clients.
 /// So each node that still has an old one gets a MEET from a peer.
-fn correct_own_addresses(console: &mut dyn Console, survey: &mut Survey) -> io::Result<()> {
-    let mut meetings = Vec::new();
-    for node in &survey.members {
-        let Some(peer) = survey.members.iter().find(|m| m.id != node.id) else { break };
-        if let (Some(own), Some(seen)) = (node.seen(&node.id), peer.seen(&node.id))
-            && own.address.ip != seen.address.ip
-            && !seen.flags.any(Flags::NOADDR)
-        {
-            meetings.push((peer.id, node.id, seen.address.clone()));
-        }
-    }
+pub(crate) fn correct_own_addresses(console: &mut dyn Console, survey: &mut Survey) -> io::Result<()> {
+    let meeting =
+        |node: &Member| other_address(survey, node).map(|(peer, at)| (peer.id, node.id, at.clone()));
+    let meetings = Vec::from_iter(survey.members.iter().filter_map(meeting));
     for (peer, id, address) in &meetings {
         if let Some(viewer) = survey.members.iter_mut().find(|m| m.id == *peer) {
             meet(console, viewer, id, address)?;

@@ -9,7 +9,7 @@ use slotproof_model::NodeId;
 use slotproof_model::recipe::{Exclusion, Readmission};
 
 use super::shell::quote;
-use super::survey::Survey;
+use super::survey::{Member, Survey};
 use super::{Console, JOINING, accepted, failed, not_explored, within};
 use crate::admin::observe::Reading;
 use crate::admin::reshard::{Access, Peer};
@@ -125,6 +125,21 @@ pub(crate) fn let_in(console: &mut dyn Console, entry: &str, access: &Access, ye
         }
         _ => reset.map(|()| !admitted.is_empty()),
     }
+}
+
+/// Like [`let_in`], for each of these addresses at which a node stays out. It would refuse CLUSTER MEET.
+pub(crate) fn let_in_named(
+    console: &mut dyn Console,
+    addresses: &[String],
+    access: &Access,
+    yes: bool,
+) -> io::Result<()> {
+    for address in addresses {
+        if Member::at(address, access).is_err_and(|e| Outsider::of(&e).is_some()) {
+            let_in(console, address, access, yes)?;
+        }
+    }
+    Ok(())
 }
 
 /// Returns an error if a node was given a backup, and serves other data. The cluster is in order then,

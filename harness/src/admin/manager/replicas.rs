@@ -61,12 +61,6 @@ pub(crate) fn survivors<'a>(
     suspects.into_iter().filter_map(survivor).collect()
 }
 
-/// Like [`survivors`], with new readings.
-pub(crate) fn read_survivors(survey: &mut Survey) -> Vec<Survivor> {
-    let readings = survey.readings();
-    survivors(survey, |id| readings.get(id))
-}
-
 /// Returns why a replica certainly cannot log in at its master. Other checks report silent nodes.
 pub(crate) fn refused_login(survey: &mut Survey, replica: NodeId, master: NodeId) -> Option<String> {
     let [replica, master] = survey.peers([replica, master]).ok()?;

@@ -59,11 +59,10 @@ pub(crate) fn describe(member: &Member, reading: &Reading, master: Option<&Readi
     it.fork = reading.field("master_replid2").map(String::from).zip(reading.number("second_repl_offset"));
     it.vote_requests = reading.number(old_votes::REQUESTS).unwrap_or(0);
     it.was_never_linked = reading.unlinked_seconds() == Some(u64::MAX);
-    let is_unchanged = reading.says("rdb_changes_since_last_save", "0") && reading.says("rdb_saves", "0");
     let [received, copied] =
         ["total_net_repl_input_bytes", "master_sync_read_bytes"].map(|it| reading.number(it).unwrap_or(0));
     it.is_from_snapshot = it.was_never_linked
-        && is_unchanged
+        && reading.is_unwritten()
         && reading.offset() > Some(0)
         && received.saturating_sub(copied) < SMALLEST_DUMP;
     it

@@ -18,17 +18,22 @@ pub(crate) fn introduce(
     strangers: &[(NodeId, NodeId)],
 ) -> io::Result<()> {
     for (who, whom) in strangers {
-        let (ip, port) = survey.peer(whom)?.for_meet()?;
         let address = survey.called(whom);
         console.say(format_args!(
             ">>> Send CLUSTER MEET to node {}: it does not know {address}.",
             survey.called(who)
         ));
-        let bus = bus_port(survey, whom);
-        survey.peer(who)?.command(&["CLUSTER", "MEET", &ip, &port.to_string(), &bus.to_string()])?;
+        meet(survey, who, whom)?;
     }
     let known = within(JOINING, || Ok(Health::of(&mut survey.again()?)?.strangers.is_empty()))?;
     if known { Ok(()) } else { Err(failed("nodes met and still do not know each other")) }
+}
+
+/// Sends CLUSTER MEET to one member of a survey, with the address of another.
+pub(crate) fn meet(survey: &mut Survey, at: &NodeId, other: &NodeId) -> io::Result<()> {
+    let (ip, port) = survey.peer(other)?.for_meet()?;
+    let bus = bus_port(survey, other);
+    survey.peer(at)?.command(&["CLUSTER", "MEET", &ip, &port.to_string(), &bus.to_string()])
 }
 
 impl Peer {

@@ -115,7 +115,7 @@ impl Seen {
     }
 
     /// Returns its address as `host:port`, or its name if the address is lost.
-    pub(super) fn at(&self) -> String {
+    pub(crate) fn at(&self) -> String {
         match self.flags.any(Flags::NOADDR) {
             true => self.id.to_string(),
             false => format!("{}:{}", self.address.ip, self.address.port),
@@ -450,7 +450,8 @@ impl Survey {
         format!(
             "Start a node that does not run. If nodes run at new addresses, slotproof cluster fix {0} \
              --node HOST:PORT,... introduces them again with CLUSTER MEET. slotproof cluster del-node {0} \
-             ID removes a node that has failed permanently",
+             ID removes a node that has failed permanently. With the addresses of all nodes, fix also replaces \
+             nodes that were recreated",
             super::shell::quote(&self.entry)
         )
     }

@@ -60,6 +60,16 @@ impl Reading {
         (0..).map_while(|n| self.field(&format!("slave{n}")))
     }
 
+    /// Whether the node is known to have had no write since it loaded its snapshot.
+    pub(crate) fn is_unwritten(&self) -> bool {
+        self.unsaved_writes() == Some(0) && self.says("rdb_saves", "0")
+    }
+
+    /// Counts the changes since its last snapshot.
+    pub(crate) fn unsaved_writes(&self) -> Option<u64> {
+        self.number("rdb_changes_since_last_save")
+    }
+
     /// Returns the end of the node's own stream.
     pub(crate) fn offset(&self) -> Option<u64> {
         self.number("master_repl_offset")

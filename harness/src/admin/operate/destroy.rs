@@ -1,13 +1,17 @@
-//! The one place that sends CLUSTER RESET, REPLICATE and FAILOVER. After each of them a node deletes
-//! its keys or replaces them, so each follows a fresh reading of the shard.
+//! The one place that sends CLUSTER RESET, REPLICATE and FAILOVER, or lets a node with a losing claim
+//! join. After each of them a node deletes its keys or replaces them, so each follows a fresh
+//! reading of the shard.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
 
+use crate::admin::manager::rebuild::Duplicate;
+use slotproof_model::NodeId;
 use slotproof_model::recipe::membership::{Consent, Step};
 
 use crate::admin::manager::copies::spare_last_copy;
-use crate::admin::manager::{Survey, within};
+use crate::admin::manager::{Survey, failed, meet, within};
 use crate::admin::observe::Reading;
 
 /// How long a node may refuse a step because a hand-over is being decided.
@@ -43,4 +47,30 @@ pub(super) fn send(survey: &mut Survey, step: Step, consent: Consent) -> io::Res
         Ok(!is_refused || Reading::take(peer)?.has_open_handover().is_none())
     })?;
     sent
+}
+
+/// Lets a lone duplicate meet its master, to which it loses its slots and their keys. `judged` has
+/// the readings from before the decision that this loses nothing.
+pub(super) fn give_up_claim(
+    survey: &mut Survey,
+    it: &Duplicate,
+    judged: &BTreeMap<NodeId, Reading>,
+) -> io::Result<()> {
+    // With any other epochs, the master could be the one that deletes its keys.
+    let mut is_safe = survey.masters().all(|master| (master.epoch == 0) == (master.id == it.node))
+        && survey.member(&it.master).is_some_and(|master| !master.slots.is_empty());
+    for id in [it.node, it.master] {
+        let now = Reading::of_info(survey.peer(&id)?)?;
+        is_safe &= judged.get(&id).is_some_and(|then| {
+            then.field("run_id") == now.field("run_id")
+                && (id == it.master || now.unsaved_writes() <= then.unsaved_writes())
+        });
+    }
+    if !is_safe {
+        let [node, master] = [it.node, it.master].map(|id| survey.called(&id));
+        return Err(failed(format!(
+            "{node} or {master} has changed meanwhile, so both keep their keys. Run this command again"
+        )));
+    }
+    meet(survey, &it.node, &it.master)
 }

@@ -34,6 +34,9 @@ pub(crate) fn change(
     let mut run = Run::default();
     let ended = work(console, &mut run);
     let (outcome, after) = run.await_outcome(console, ended.is_ok())?;
+    if ended.is_ok() && !run.is_audited {
+        run.name_added_findings(console, &after);
+    }
     let breaks = outcome.breaks.iter().take(MAX_BREAKS);
     let mut losses = String::from_iter(breaks.map(|it| run.explain(it, &after)));
     if outcome.breaks.len() > MAX_BREAKS {

@@ -14,6 +14,8 @@
 //! 7. Keys in slots that their node does not own. Only now each slot has exactly one owner.
 //! 8. Kept journals. Only now a key that the owner lacks is at no master.
 //!
+//! `heal.rs` changes members before these steps and roles after them, and ends with an audit.
+//!
 //! The commands for slots are recipes, which are explored before they are sent (`slots.rs`). For each
 //! other step the output says that it was not explored.
 
@@ -22,6 +24,7 @@ use std::io;
 use slotproof_model::NodeId;
 use slotproof_model::recipe::outcome::Goal;
 
+use super::heal::{Healing, correct_addresses};
 use super::kept::{read_back, with_doubts};
 use super::misplaced::bring_home;
 use super::moves::{look_again, resume_journals};
@@ -33,7 +36,7 @@ use crate::admin::manager::jobs::{Job, Jobs};
 use crate::admin::manager::outside::{self, Outsider};
 use crate::admin::manager::replicas::close_stale_marks;
 use crate::admin::manager::{
-    Console, Health, JOINING, Member, MoveOptions, OpenSlot, Survey, copies, counted, failed, introduce,
+    Console, Health, JOINING, MoveOptions, OpenSlot, Survey, copies, counted, failed, introduce,
     left_unfinished, misplaced, moved, not_explored, wait_for_agreement, within,
 };
 use crate::admin::reshard::Access;
@@ -62,6 +65,11 @@ pub struct FixOptions {
     /// Whether the keys of a kept journal are restored if their owner lacks them. A key that a client
     /// has deleted comes back too.
     pub restore_kept: bool,
+    /// The addresses of all further nodes that are to be in the cluster. Only with them `fix` lets
+    /// nodes join, forgets replaced ones, and spreads masters and replicas over the hosts.
+    pub other_nodes: Vec<String>,
+    /// Whether a node without `nodes.conf` becomes a replica although its master may lack its writes.
+    pub discard_last_copy: bool,
 }
 
 /// Repairs the cluster as far as possible.
@@ -90,6 +98,9 @@ pub fn fix_with(
     how: &MoveOptions,
 ) -> io::Result<()> {
     change(console, |console, run| {
+        let mut healing = Healing::new(entry, access, options, how.yes);
+        healing.gather(console, run)?;
+        let entry = &healing.entry;
         // The node at `entry` may stay out of its cluster until it is let in.
         if let Ok(first) = Survey::take(entry, access) {
             run.begin_with_all(console, &first)?;
@@ -97,16 +108,24 @@ pub fn fix_with(
         }
         let (mut survey, mut health) = assemble(console, entry, access, options, how)?;
         run.begin_with_all(console, &survey)?;
+        if correct_addresses(console, &mut survey)? {
+            (survey, health) = look_again(&survey)?;
+        }
         let (jobs, has_cancelled) = found_jobs::cancel(console, &mut survey, how.yes, options.take_back)?;
         if has_cancelled {
             (survey, health) = look_again(&survey)?;
         }
         if jobs.under_way().next().is_some() {
             only_check(console, &mut survey, &health, &jobs, options)?;
+            if !options.other_nodes.is_empty() {
+                jobs.refuse(&survey, |_| true)
+                    .map_err(|e| failed(format!("no role was changed, because {e}")))?;
+            }
             return Ok("No slot needs a repair. The jobs that are under way go on.".into());
         }
         run.require(Goal::InOrder);
-        repair(console, (survey, health), &jobs, options, how).map(|()| "The cluster is in order.".into())
+        repair(console, (survey, health), &jobs, options, how)?;
+        healing.finish(console, run)
     })
 }
 
@@ -126,6 +145,9 @@ fn repair(
         let other =
             "To use these nodes without the others, assign the missing slots with CLUSTER ADDSLOTSRANGE";
         return Err(failed(format!("{text}. {other}")));
+    }
+    if !wanted.with_unreachable_masters {
+        survey.is_no_lone_shard()?;
     }
     let away: Vec<&str> = survey.missed().map(|absent| absent.why.as_str()).collect();
     if !away.is_empty() && !health.is_good() && !wanted.with_unreachable_masters {
@@ -204,7 +226,8 @@ fn repair(
     }
     outside::no_unused_backup(&mut survey)?;
     slots.doubts.extend(read_back(console, &survey, options.restore_kept)?);
-    if wanted.with_unreachable_masters {
+    // With all addresses, the roles come next, and the audit reports a node that is still missing.
+    if wanted.with_unreachable_masters || !options.other_nodes.is_empty() {
         return with_doubts(Ok(()), &slots.doubts);
     }
     survey.all_answer().or_else(|e| with_doubts(Err(e), &slots.doubts))?;
@@ -256,12 +279,12 @@ fn assemble(
     let has_moved = !options.new_addresses.is_empty();
     if has_moved {
         not_explored(console, "introducing nodes at new addresses");
-        // A node that stays out refuses CLUSTER MEET.
-        for address in options.new_addresses.iter().map(String::as_str).chain([entry]) {
-            if Member::at(address, access).is_err_and(|e| Outsider::of(&e).is_some()) {
-                outside::let_in(console, address, access, how.yes)?;
-            }
-        }
+        outside::let_in_named(
+            console,
+            &[&options.new_addresses[..], &[entry.into()]].concat(),
+            access,
+            how.yes,
+        )?;
         moved::introduce(console, &mut Survey::take(entry, access)?, &options.new_addresses)?;
     }
     let first = wait_for_agreement(entry, access);

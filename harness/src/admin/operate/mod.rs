@@ -6,6 +6,7 @@
 //! 4. Only `finish` reports success, if the model grants it.
 
 mod add_node;
+mod added;
 mod atomic;
 mod blacklist;
 mod claim;
@@ -13,17 +14,20 @@ mod create;
 mod del_node;
 mod destroy;
 mod failover;
+mod fingerprint;
 mod finish;
 mod fix;
 mod found_jobs;
 mod gate;
 mod halfway;
+mod heal;
 mod kept;
 mod misplaced;
 mod moves;
 mod owners;
 mod planned_repair;
 mod promote;
+mod rebuild;
 mod replace;
 mod run;
 mod slots;
@@ -40,7 +44,7 @@ pub use failover::{failover, failover_with};
 pub(crate) use finish::change;
 pub use fix::{Fix, FixOptions, fix, fix_with};
 pub use moves::{move_slots, rebalance, rebalance_with, reshard, reshard_with};
-pub use planned_repair::carry_out;
+pub use planned_repair::{carry_out, carry_out_among};
 pub use replace::{ReplaceOptions, replace};
 pub(crate) use replace::{digest::read_keys, follow::synchronise};
 pub(crate) use run::Run;

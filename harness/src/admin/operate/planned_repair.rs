@@ -5,10 +5,11 @@ use std::ops::ControlFlow;
 
 use slotproof_model::recipe::outcome::Goal;
 
-use super::change;
+use super::heal::{Healing, correct_addresses};
 use super::kept::{read_back, with_doubts};
 use super::moves::resume_journals;
-use crate::admin::manager::replicas::{close_stale_marks, read_survivors};
+use super::{FixOptions, change};
+use crate::admin::manager::replicas::close_stale_marks;
 use crate::admin::manager::{self, Console, Survey, accepted, quote};
 use crate::admin::planner::{Limits, Sight, examine};
 use crate::admin::reshard::{Access, Gathered, Keep, Transport};
@@ -27,12 +28,33 @@ pub fn carry_out(
     limits: &Limits,
     yes: bool,
 ) -> io::Result<()> {
+    carry_out_among(console, entry, &[], access, limits, yes)
+}
+
+/// Like [`carry_out`], with the [addresses of all further nodes](FixOptions::other_nodes).
+///
+/// # Errors
+/// As [`carry_out`].
+pub fn carry_out_among(
+    console: &mut dyn Console,
+    entry: &str,
+    other_nodes: &[String],
+    access: &Access,
+    limits: &Limits,
+    yes: bool,
+) -> io::Result<()> {
+    let options = FixOptions { other_nodes: other_nodes.to_vec(), ..FixOptions::default() };
     change(console, |console, run| {
-        run.begin_with_all(console, &Survey::take(entry, access)?)?;
+        let mut healing = Healing::new(entry, access, &options, yes);
+        healing.gather(console, run)?;
+        let mut survey = Survey::take(&healing.entry, access)?;
+        run.begin_with_all(console, &survey)?;
+        correct_addresses(console, &mut survey)?;
         run.require(Goal::InOrder);
         let mut doubts = Vec::new();
-        let ended = repair(console, entry, access, limits, yes, &mut doubts);
-        with_doubts(ended, &doubts).map(|()| "The cluster is in order.".into())
+        let ended = repair(console, &healing.entry, access, limits, yes, &mut doubts);
+        with_doubts(ended, &doubts)?;
+        healing.finish(console, run)
     })
 }
 
@@ -58,9 +80,6 @@ fn repair(
         if repair.is_healthy() {
             close_stale_marks(console, &mut survey)?;
             doubts.extend(read_back(console, &survey, false)?);
-            if doubts.is_empty() && read_survivors(&mut survey).is_empty() {
-                console.say(format_args!("{repair}"));
-            }
             return Ok(());
         }
         console.say(format_args!("{repair}"));

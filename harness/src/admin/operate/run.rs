@@ -1,6 +1,7 @@
 //! The one way in which a command that changes a cluster begins: it claims the shards, and notes the
 //! history of each node.
 
+use std::collections::BTreeMap;
 use std::io;
 
 use slotproof_model::NodeId;
@@ -8,6 +9,7 @@ use slotproof_model::recipe::outcome::{Goal, Intent};
 use slotproof_model::recipe::sighting::Sightings;
 
 use super::claim::Claim;
+use crate::admin::manager::placement::Seat;
 use crate::admin::manager::sightings::{self, Addresses};
 use crate::admin::manager::{Console, Survey, copies, failed};
 use crate::admin::reshard::Access;
@@ -21,6 +23,10 @@ pub(crate) struct Run {
     /// What each node said when this run first asked it.
     pub(super) before: Sightings,
     pub(super) intent: Intent,
+    /// The members as the surveys of this run have shown them.
+    pub(super) seats: BTreeMap<NodeId, Seat>,
+    /// Whether the command has printed the findings of an audit.
+    pub(super) is_audited: bool,
 }
 
 impl Run {
@@ -36,6 +42,7 @@ impl Run {
         claimed: &Addresses,
     ) -> io::Result<()> {
         self.access = survey.access.clone();
+        self.seats.extend(survey.members.iter().map(|it| (it.id, it.seat())));
         let mut new = survey.addresses();
         new.extend(claimed.clone());
         self.addresses.extend(new.clone());

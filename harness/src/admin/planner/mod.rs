@@ -77,7 +77,7 @@ use moves::Moves;
 use part::{Part, Way};
 pub use reads::{ReadCheck, ReadOutcome, Reads};
 pub(crate) use repair::{CheckedRepair, Checker, Sight, examine};
-pub use repair::{Repair, Treatment, plan_repair};
+pub use repair::{Repair, Treatment, plan_repair, plan_repair_among};
 pub use replace::report_replacement;
 pub use report::Report;
 pub use request::{Change, Limits, MoveTerms};

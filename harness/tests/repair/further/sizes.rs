@@ -42,6 +42,6 @@ fn replies_beyond_a_limit_are_refused() -> io::Result<()> {
 fn the_largest_view_is_read() -> io::Result<()> {
     let entry = node("0-16383", 4095, "redis_version:7.0.15\r\n".into())?;
     has(&slotproof_says(&["cluster", "check", &entry])?, "4095 nodes of the cluster do not answer");
-    has(&slotproof_says(&["plan", &entry, "fix"])?, "nothing has to be repaired");
+    has(&slotproof_says(&["plan", &entry, "fix"])?, "need no repair. The audit reports: unreachable-node");
     Ok(())
 }

@@ -20,8 +20,11 @@ use super::evidence::Conditions;
 use super::laboratory::Laboratory;
 use super::snapshot::Snapshot;
 use super::words::shown;
+use crate::admin::audit::verdict::{self, Demand};
+use crate::admin::audit::{Action, Finding, cure};
 use crate::admin::manager::hidden::{self, Hidden};
 use crate::admin::manager::masterless::{self, Promotion};
+use crate::admin::manager::roster::Roster;
 use crate::admin::manager::shell::quote;
 use crate::admin::manager::{self, Health, Survey, counted};
 use crate::admin::readiness::Receiver;
@@ -75,6 +78,12 @@ pub struct Repair {
     pub treatments: Vec<Treatment>,
     /// A sentence for each problem that has no commands for a shell, such as keys in a journal.
     pub without_commands: Vec<String>,
+    /// A sentence for each change of members or roles. Their result may need further ones.
+    pub changes: Vec<String>,
+    /// The problems and risks that the audit reports, if no other repair comes first.
+    pub findings: Vec<Finding>,
+    #[serde(skip)]
+    demand: Demand,
     #[serde(skip)]
     pub(crate) strangers: Vec<(NodeId, NodeId)>,
     #[serde(skip)]
@@ -89,6 +98,8 @@ impl Repair {
             && self.hidden_keys.is_empty()
             && self.treatments.is_empty()
             && self.without_commands.is_empty()
+            && self.changes.is_empty()
+            && !self.findings.iter().any(|it| self.demand.is_missed_by(it))
     }
 
     /// Whether a repair was found for everything.
@@ -96,6 +107,12 @@ impl Repair {
         self.hidden_keys.is_empty()
             && self.without_commands.is_empty()
             && self.treatments.iter().all(|t| !t.commands.is_empty())
+            && self
+                .findings
+                .iter()
+                .filter(|it| self.demand.is_missed_by(it))
+                .flat_map(Finding::remedies)
+                .all(|it| it.action != Action::Manual)
     }
 }
 
@@ -105,12 +122,47 @@ impl Repair {
 /// # Errors
 /// When a node does not answer, or the cluster was never finished.
 pub fn plan_repair(entry: &str, access: &Access, limits: &Limits) -> io::Result<Repair> {
-    let (mut survey, mut repair) = examine(entry, access, limits, Sight::ReadOnly)?;
+    plan_repair_among(entry, &[], access, limits)
+}
+
+/// Like [`plan_repair`]. With the addresses of all further nodes, it also plans which nodes join, which
+/// are forgotten, and how masters and replicas are spread over the hosts.
+///
+/// # Errors
+/// As [`plan_repair`]. Also when the nodes cannot become one cluster without a loss.
+pub fn plan_repair_among(
+    entry: &str,
+    other_nodes: &[String],
+    access: &Access,
+    limits: &Limits,
+) -> io::Result<Repair> {
+    if other_nodes.is_empty() {
+        return plan_slots(entry, access, limits, Demand::Service);
+    }
+    let mut roster = Roster::take(&[&[entry.into()], other_nodes].concat(), access)?;
+    let mut cures = cure::of_members(&mut roster, false)?;
+    let mut repair = match cures.is_empty() {
+        true => plan_slots(&roster.survey.entry, access, limits, Demand::Health)?,
+        false => Repair { entry: entry.into(), ..Repair::default() },
+    };
+    // After any other cure there are other members.
+    if cures.iter().all(|it| matches!(it, cure::Cure::Forget(_))) {
+        cures.extend(cure::of_roles(&roster));
+    }
+    repair.changes = cures.iter().flat_map(|it| it.sentences(&roster)).collect();
+    Ok(repair)
+}
+
+fn plan_slots(entry: &str, access: &Access, limits: &Limits, demand: Demand) -> io::Result<Repair> {
+    let (survey, mut repair) = examine(entry, access, limits, Sight::ReadOnly)?;
     if repair.is_healthy() {
-        let marks = manager::replicas::lasting_marks(&survey)?;
-        repair.without_commands.extend(marks.iter().map(|it| format!("The {}", it.text)));
-        let survivors = manager::replicas::read_survivors(&mut survey);
-        repair.without_commands.extend(survivors.iter().map(|it| format!("The replica {}", it.text)));
+        repair.demand = demand;
+        repair.findings = verdict::lasting(entry, access, demand, manager::AGREEMENT)?;
+        // Only replicas show these two.
+        for (kind, article) in [("open-slot", "The"), ("last-copy", "The replica")] {
+            let cases = repair.findings.iter().filter(|it| it.kind == kind).flat_map(|it| &it.details);
+            repair.without_commands.extend(cases.map(|it| format!("{article} {}", it.text)));
+        }
     }
     for journal in Kept::all(&|_| false) {
         let journal = match journal {
@@ -149,6 +201,7 @@ pub(crate) fn examine(
     if let Some(text) = manager::left_unfinished(&mut survey)? {
         return Err(io::Error::other(text));
     }
+    survey.is_no_lone_shard()?;
     if let Some(absent) = survey.absent.iter().find(|a| a.is_master && a.has_slots) {
         return Err(io::Error::other(format!(
             "a master with slots does not answer: {}. Its slots are not given away: start it, or let a replica replace it. \
@@ -322,10 +375,19 @@ fn lines(
 
 impl fmt::Display for Repair {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.is_healthy() {
-            return write!(f, "The cluster of {} is in order: nothing has to be repaired.", self.entry);
+        let entry = &self.entry;
+        match (self.is_healthy(), verdict::problems(&self.findings)) {
+            (true, None) => write!(f, "The cluster of {entry} is in order: nothing has to be repaired."),
+            (true, Some(kinds)) => {
+                write!(f, "The slots of {entry} need no repair. The audit reports: {kinds}.")
+            }
+            (false, _) => write!(f, "The cluster of {entry} is not in order."),
+        }?;
+        self.findings.iter().try_for_each(|it| write!(f, "\n{}", it.brief()))?;
+        if !self.changes.is_empty() {
+            write!(f, "\n\nfix makes these changes, which were not explored, and then looks again:")?;
+            self.changes.iter().try_for_each(|text| write!(f, "\n  - {text}."))?;
         }
-        write!(f, "The cluster of {} is not in order.", self.entry)?;
         if !self.introductions.is_empty() {
             write!(f, "\n\nNodes do not know each other. These commands introduce them; then plan again:")?;
             self.introductions.iter().try_for_each(|line| write!(f, "\n    {line}"))?;

@@ -18,6 +18,23 @@ impl Reading {
     /// Whether the key has this value and this expiry. `now_ms` is the time of the node after the reading.
     /// A field of a hash that has expired by then may be missing.
     pub(crate) fn is_of(&self, value: ValueRef<'_>, expiry: Option<i64>, now_ms: i64) -> bool {
+        let (needed, optional) = Self::of_stored(value, expiry, now_ms);
+        !self.is_torn
+            && needed.facts.is_subset(&self.facts)
+            && self.facts.difference(&needed.facts).all(|fact| optional.facts.contains(fact))
+    }
+
+    /// Returns the hashes of all facts about a value that still hold at this time, in any order.
+    pub(crate) fn lasting_facts(
+        value: ValueRef<'_>,
+        expiry: Option<i64>,
+        at_ms: i64,
+    ) -> impl Iterator<Item = u64> {
+        Self::of_stored(value, expiry, at_ms).0.facts.into_iter()
+    }
+
+    /// Returns the facts that a reading must have, and those of expired fields.
+    fn of_stored(value: ValueRef<'_>, expiry: Option<i64>, now_ms: i64) -> (Self, Self) {
         /// What HPEXPIRETIME answers for a field that is gone.
         const GONE: i64 = -2;
         let (mut needed, mut optional) = (Self::default(), Self::default());
@@ -63,9 +80,7 @@ impl Reading {
         };
         needed.add(("type", kind));
         needed.add(("expiry", expiry.unwrap_or(-1)));
-        !self.is_torn
-            && needed.facts.is_subset(&self.facts)
-            && self.facts.difference(&needed.facts).all(|fact| optional.facts.contains(fact))
+        (needed, optional)
     }
 
     fn add_stream(&mut self, stream: &Stream) {

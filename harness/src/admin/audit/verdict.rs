@@ -1,0 +1,73 @@
+//! Decides whether a cluster is in order. `fix` and `plan fix` say so only if the audit agrees.
+
+use std::io;
+use std::time::{Duration, Instant};
+
+use super::kind::{About, Further, Kind, Level};
+use super::report::Finding;
+use super::severity::Severity;
+use crate::admin::manager::AGREEMENT;
+use crate::admin::reshard::Access;
+
+/// The pause between two audits while a cluster settles.
+const PAUSE: Duration = Duration::from_millis(500);
+
+/// Which problems make a repair fail.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Demand {
+    /// Only those that shut clients out. Scripts repair slots beside a slow replica too.
+    #[default]
+    Service,
+    /// Each one that is known to last.
+    Health,
+}
+
+impl Demand {
+    pub(crate) fn is_missed_by(self, finding: &Finding) -> bool {
+        // A last copy has an exit status of its own, a job that has ended cannot be repaired, and a
+        // refused request shows no fault of the cluster.
+        let excused =
+            [Further::LastCopy.into(), Further::UnconfirmedMigration.into(), Kind::RefusedRequest.into()];
+        let least = if self == Self::Health { Severity::Error } else { Severity::Critical };
+        finding.severity() >= least && !is_among(finding, &excused)
+    }
+}
+
+/// Returns the problems and risks of a cluster. Problems that pass by themselves get a few seconds,
+/// or `patience` if they miss the demand.
+pub(crate) fn lasting(
+    entry: &str,
+    access: &Access,
+    demand: Demand,
+    patience: Duration,
+) -> io::Result<Vec<Finding>> {
+    let steady = [
+        Kind::UnreachableNode.into(),
+        Kind::RefusedRequest.into(),
+        Further::UnreachableAddress.into(),
+        Further::UnconfirmedMigration.into(),
+        Further::LastCopy.into(),
+    ];
+    let started = Instant::now();
+    loop {
+        let (audit, is_urgent) = super::look(entry, access)?;
+        let mut findings = audit.report.findings;
+        findings.retain(|it| it.severity() > Severity::Notice);
+        let passing = findings.iter().filter(|it| it.level == Level::Fault && !is_among(it, &steady));
+        let limit = passing.map(|it| if demand.is_missed_by(it) { patience } else { AGREEMENT }).max();
+        if is_urgent || limit.is_none_or(|limit| started.elapsed() >= limit) {
+            return Ok(findings);
+        }
+        std::thread::park_timeout(PAUSE);
+    }
+}
+
+/// Returns the kinds of the problems among these findings as a list, or `None` if all is in order.
+pub(crate) fn problems(findings: &[Finding]) -> Option<String> {
+    let kinds = Vec::from_iter(findings.iter().filter(|it| it.level == Level::Fault).map(|it| it.kind));
+    (!kinds.is_empty()).then(|| kinds.join(", "))
+}
+
+fn is_among(finding: &Finding, kinds: &[About]) -> bool {
+    kinds.iter().any(|about| about.name == finding.kind)
+}

@@ -1,0 +1,293 @@
+//! Surrounds a repair of slots with the [cures](cure) for the members, and ends it with an audit.
+//!
+//! Members and roles change only if the operator has named several addresses.
+
+use std::io;
+use std::time::Duration;
+
+use slotproof_model::NodeId;
+use slotproof_model::recipe::membership::{Consent, Step, join};
+use slotproof_model::recipe::outcome::Goal;
+
+use super::owners::node_timeout;
+use super::{FixOptions, Run, add_node, del_node, destroy, failover, rebuild, synchronise};
+use crate::admin::audit::cure::{self, Cure};
+use crate::admin::audit::has_outdated_address;
+use crate::admin::audit::verdict::{self, Demand};
+use crate::admin::manager::outside::let_in_named;
+use crate::admin::manager::roster::Roster;
+use crate::admin::manager::{
+    Console, JOINING, Member, Survey, Way, accepted, copies, enter, failed, moved, not_explored, replicas,
+    wait_for_agreement, within,
+};
+use crate::admin::readiness;
+use crate::admin::reshard::Access;
+
+/// How often the nodes are asked for further cures of one kind.
+const MAX_ROUNDS: usize = 12;
+/// How long a synchronisation may make no progress.
+const STALL_TIME: Duration = Duration::from_secs(300);
+/// What an election or a first synchronisation may take beyond the node timeouts.
+const MARGIN: Duration = Duration::from_secs(10);
+
+/// One run of `fix`.
+pub(super) struct Healing<'a> {
+    /// The address of a member.
+    pub(super) entry: String,
+    addresses: Vec<String>,
+    access: &'a Access,
+    options: &'a FixOptions,
+    yes: bool,
+}
+
+impl<'a> Healing<'a> {
+    pub(super) fn new(entry: &str, access: &'a Access, options: &'a FixOptions, yes: bool) -> Self {
+        let mut addresses = Vec::new();
+        if !options.other_nodes.is_empty() {
+            addresses = [&[entry.into()], &options.other_nodes[..], &options.new_addresses].concat();
+        }
+        Self { entry: entry.into(), addresses, access, options, yes }
+    }
+
+    /// Makes each named node with keys a member. This comes before the repair of slots.
+    pub(super) fn gather(&mut self, console: &mut dyn Console, run: &mut Run) -> io::Result<()> {
+        if self.addresses.is_empty() {
+            return Ok(());
+        }
+        let_in_named(console, &self.addresses, self.access, self.yes)?;
+        let roster = Roster::take(&self.addresses, self.access)?;
+        let mut all = roster.named.clone();
+        all.extend(roster.survey.addresses());
+        run.begin(console, &roster.survey, &all)?;
+        run.warn_of_last_copies(console, &roster.survey);
+        let gives_up_shards = self.options.wanted.with_unreachable_masters;
+        self.apply(console, run, |roster| cure::of_members(roster, gives_up_shards)).map(drop)
+    }
+
+    /// Arranges the roles after the repair of slots. Returns the sentence that reports the success.
+    pub(super) fn finish(&mut self, console: &mut dyn Console, run: &mut Run) -> io::Result<String> {
+        let demand = match self.addresses.is_empty() {
+            true => Demand::Service,
+            false => self.arrange(console, run).map(|()| Demand::Health)?,
+        };
+        let entry = Member::at(&self.entry, self.access)?;
+        let patience = recovery_time(&mut Survey::of_members(&self.entry, self.access, vec![entry]));
+        let findings = verdict::lasting(&self.entry, self.access, demand, patience.min(JOINING))?;
+        findings.iter().for_each(|it| console.say(format_args!("{}", it.brief())));
+        run.is_audited = true;
+        match verdict::problems(&findings) {
+            None => Ok("The cluster is in order.".into()),
+            Some(kinds) if findings.iter().any(|it| demand.is_missed_by(it)) => Err(failed(format!(
+                "the slots need no further repair, but the cluster is not in order: {kinds}"
+            ))),
+            Some(kinds) => Ok(format!("The slots need no further repair. The audit still reports: {kinds}.")),
+        }
+    }
+
+    fn arrange(&mut self, console: &mut dyn Console, run: &mut Run) -> io::Result<()> {
+        // The repair may have taken the last slots or replicas of a node that has gone.
+        self.apply(console, run, |roster| cure::of_members(roster, false))?;
+        let roster = self.apply(console, run, |roster| Ok(cure::of_roles(roster)))?;
+        for (id, address) in roster.named.iter().filter(|(id, _)| roster.survey.member(id).is_none()) {
+            if roster.lone.iter().all(|it| it.id != *id) {
+                return Err(failed(format!("{address} has not joined yet. Run this command again")));
+            }
+            console.say(format_args!(
+                "[WARNING] No replica is missing, so the empty node {address} stays out. slotproof cluster add-node adds it."
+            ));
+        }
+        Ok(())
+    }
+
+    /// Runs cures until none is left, and returns the nodes as they are then.
+    fn apply(
+        &mut self,
+        console: &mut dyn Console,
+        run: &mut Run,
+        prescribe: impl Fn(&mut Roster) -> io::Result<Vec<Cure>>,
+    ) -> io::Result<Roster> {
+        let mut agreed = Vec::new();
+        for _ in 0..MAX_ROUNDS {
+            let mut roster = Roster::take(&self.addresses, self.access)?;
+            let cures = prescribe(&mut roster)?;
+            self.entry.clone_from(&roster.survey.entry);
+            if cures.is_empty() {
+                return Ok(roster);
+            }
+            if !self.yes && !cures.iter().all(|it| agreed.iter().any(|other| it.is_like(other))) {
+                cures
+                    .iter()
+                    .flat_map(|it| it.sentences(&roster))
+                    .for_each(|it| console.say(format_args!("  - {it}.")));
+                if !accepted(console, false, "Make these changes? (type 'yes' to accept): ")? {
+                    return Err(failed("these changes were not accepted, and were not made"));
+                }
+                // The nodes may have changed while the question was open.
+                agreed = cures;
+                continue;
+            }
+            for cure in cures.iter().filter(|_| !self.options.discard_last_copy) {
+                if let Cure::Demote(duplicate) = cure {
+                    rebuild::loses_nothing(console, &roster, duplicate)?;
+                }
+            }
+            not_explored(console, "changing members and roles");
+            let mut copying = Vec::new();
+            for cure in &cures {
+                cure.sentences(&roster).iter().for_each(|it| console.say(format_args!(">>> {it}.")));
+                self.carry_out(console, run, &roster, cure, &mut copying)?;
+            }
+            self.await_copies(console, &roster, &mut copying)?;
+        }
+        Err(failed(format!("changes are left after {MAX_ROUNDS} rounds. Run this command again")))
+    }
+
+    /// `copying` collects the replicas that have got a new master, with that master.
+    fn carry_out(
+        &mut self,
+        console: &mut dyn Console,
+        run: &mut Run,
+        roster: &Roster,
+        cure: &Cure,
+        copying: &mut Vec<[NodeId; 2]>,
+    ) -> io::Result<()> {
+        match cure {
+            Cure::Introduce(nodes) => {
+                let addresses = Vec::from_iter(nodes.iter().map(|id| roster.called(id)));
+                moved::introduce(console, &mut self.survey()?, &addresses)
+            }
+            Cure::AwaitFailure(id) => await_failure(self.survey()?, *id),
+            Cure::Succeed(id) => self.succeed(console, run, &roster.called(id)),
+            Cure::Rebuild(masters) => rebuild::join_masters(roster, masters).map(|entry| self.entry = entry),
+            Cure::Demote(it) => {
+                copying.push([it.node, it.master]);
+                rebuild::demote(run, roster, self.survey()?, it)
+            }
+            Cure::Forget(id) => {
+                let (mut survey, _) = wait_for_agreement(&self.entry, self.access)?;
+                del_node::remove(console, run, &mut survey, *id, Consent::Spare)
+            }
+            Cure::AddReplica(node, master) => {
+                let mut survey = self.survey()?;
+                copies::none_ahead(&survey, &survey.sight(&[*master]), |_| true)?;
+                let host = survey.member(node).is_none().then_some(*master);
+                if host.is_some() {
+                    survey.members.push(Member::at(&roster.called(node), self.access)?);
+                }
+                let steps = join(*node, host, Some(*master));
+                readiness::after_steps(&mut survey, &steps)?.enforce(console)?;
+                copying.push([*node, *master]);
+                add_node::send(console, &mut survey, &steps, true)
+            }
+            Cure::Rearrange(steps) => {
+                // Both replicas of an exchange move at once. Otherwise the cluster would send one back
+                // to the master that has none.
+                for steps in
+                    steps.chunk_by(|a, b| matches!((a, b), (Step::Replicate(..), Step::Replicate(..))))
+                {
+                    self.await_copies(console, roster, copying)?;
+                    match steps {
+                        [Step::Failover(id, _)] => {
+                            self.promote(console, run, &roster.called(id), Way::Agreed)?
+                        }
+                        _ => {
+                            self.move_replicas(console, steps)?;
+                            copying.extend(steps.iter().map(|step| step.nodes()));
+                        }
+                    }
+                }
+                Ok(())
+            }
+        }
+    }
+
+    fn survey(&self) -> io::Result<Survey> {
+        Survey::take(&self.entry, self.access)
+    }
+
+    fn succeed(&self, console: &mut dyn Console, run: &mut Run, replica: &str) -> io::Result<()> {
+        let promoted = self.promote(console, run, replica, Way::Force);
+        // An election may have been quicker. The goal of the run still checks its result.
+        if promoted.is_err() && Member::at(replica, self.access)?.is_master() { Ok(()) } else { promoted }
+    }
+
+    fn promote(&self, console: &mut dyn Console, run: &mut Run, replica: &str, way: Way) -> io::Result<()> {
+        let mut survey = Survey::take(replica, self.access)?;
+        let role = survey.members.first().map(Member::role).ok_or_else(|| failed("no node answers"))?;
+        readiness::after_steps(&mut survey, &[way.step(role.id)])?.enforce(console)?;
+        // This run may have promoted the present master too.
+        run.intent.goals.retain(|goal| role.master.is_none_or(|master| *goal != Goal::Leads(master)));
+        failover::promote(console, run, survey, way, Consent::Spare)?;
+        // Until the rest of the shard follows, its nodes look like spare ones.
+        within(MARGIN, || {
+            let is_behind = |it: &Member| Some(it.master.unwrap_or(it.id)) == role.master;
+            Ok(!self.survey()?.members.iter().any(is_behind))
+        })?;
+        wait_for_agreement(&self.entry, self.access).map(drop)
+    }
+
+    fn move_replicas(&self, console: &mut dyn Console, steps: &[Step]) -> io::Result<()> {
+        let mut survey = self.survey()?;
+        let nodes = Vec::from_iter(steps.iter().flat_map(|step| step.nodes()));
+        copies::none_ahead(&survey, &survey.sight(&nodes), |_| true)?;
+        // For its old master, a replica that moves is one that leaves.
+        let leaving = Vec::from_iter(steps.iter().map(|step| Step::Reset(step.nodes()[0])));
+        readiness::after_steps(&mut survey, &leaving)?.into_warnings()?;
+        for [replica, master] in steps.iter().map(|step| step.nodes()) {
+            if let Some(why) = replicas::refused_login(&mut survey, replica, master) {
+                return Err(failed(format!("no replica is moved, because it would get no data: {why}")));
+            }
+        }
+        readiness::after_steps(&mut survey, steps)?.enforce(console)?;
+        steps.iter().try_for_each(|step| destroy::send(&mut survey, *step, Consent::Spare))
+    }
+
+    fn await_copies(
+        &self,
+        console: &mut dyn Console,
+        roster: &Roster,
+        copying: &mut Vec<[NodeId; 2]>,
+    ) -> io::Result<()> {
+        copying.drain(..).try_for_each(|pair| {
+            let [replica, master] = pair.map(|id| enter(&roster.called(&id), self.access));
+            synchronise(console, &mut master?, &mut replica?, STALL_TIME)
+        })
+    }
+}
+
+/// Corrects the nodes that give clients and MIGRATE their old addresses, and returns whether there
+/// were any. It also corrects the replicas that dial an old address.
+pub(super) fn correct_addresses(console: &mut dyn Console, survey: &mut Survey) -> io::Result<bool> {
+    let is_needed = has_outdated_address(survey);
+    if is_needed {
+        not_explored(console, "telling nodes their own addresses");
+        moved::correct_own_addresses(console, survey)?;
+    }
+    for (replica, master) in moved::misdirected(survey) {
+        copies::none_ahead(survey, &survey.sight(&[replica]), |_| true)?;
+        let [node, address] = [replica, master].map(|id| survey.called(&id));
+        console.say(format_args!(">>> Telling the replica {node} that its master runs at {address}."));
+        destroy::send(survey, Step::Replicate(replica, master), Consent::Older)?;
+    }
+    Ok(is_needed)
+}
+
+/// Returns how long a cluster may take to replace a master, or to trust one again.
+fn recovery_time(survey: &mut Survey) -> Duration {
+    node_timeout(survey).saturating_mul(2) + MARGIN
+}
+
+fn await_failure(mut survey: Survey, id: NodeId) -> io::Result<()> {
+    let limit = recovery_time(&mut survey);
+    let is_over = within(limit, || {
+        survey = survey.again()?;
+        Ok(survey.absent.iter().find(|it| it.id == id).is_none_or(|it| cure::is_given_up(&survey, it)))
+    })?;
+    match is_over {
+        true => wait_for_agreement(&survey.entry, &survey.access).map(drop),
+        false => Err(failed(format!(
+            "{id} does not answer, and the cluster still counts on it after {limit:?}. If it runs, name its \
+             address. slotproof cluster info says why no replica has replaced a master"
+        ))),
+    }
+}

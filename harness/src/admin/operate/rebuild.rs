@@ -1,0 +1,109 @@
+//! Lets nodes join that have their keys and have lost their `nodes.conf`. The model has
+//! [chosen](crate::admin::manager::rebuild) their places.
+
+use std::io;
+
+use crate::admin::manager::rebuild::Duplicate;
+use slotproof_model::recipe::membership::{Consent, Step};
+use slotproof_model::{NodeId, SlotSet};
+
+use super::{Run, destroy, fingerprint};
+use crate::admin::manager::roster::Roster;
+use crate::admin::manager::{Console, Health, JOINING, Member, Survey, failed, meet, set_of, within};
+
+/// Fails unless the master has had all writes of the duplicate, or has equal keys.
+pub(super) fn loses_nothing(console: &mut dyn Console, roster: &Roster, it: &Duplicate) -> io::Result<()> {
+    if it.is_superseded {
+        return Ok(());
+    }
+    let [node, master] = [it.node, it.master].map(|id| roster.called(&id));
+    console.say(format_args!(">>> Comparing the keys of {node} and {master}"));
+    let why = match fingerprint::are_equal([&node, &master], &roster.survey.access) {
+        Ok(true) => return Ok(()),
+        Ok(false) => "Their keys differ".into(),
+        Err(e) => format!("Their keys cannot be compared ({e})"),
+    };
+    Err(failed(format!(
+        "{node} and {master} have copies of one shard. {why}, and nothing shows that {master} has had all writes.\n\
+         To give up the copy of {node}, add --discard-last-copy. To keep it aside, leave its address out"
+    )))
+}
+
+/// Gives lone nodes their slots, and lets them join. Returns the address of a member.
+pub(super) fn join_masters(roster: &Roster, masters: &[(NodeId, SlotSet)]) -> io::Result<String> {
+    let access = &roster.survey.access;
+    let views = roster.survey.members.iter().chain(&roster.lone).flat_map(|it| &it.view);
+    let mut epoch = views.map(|seen| seen.epoch).max().unwrap_or(0);
+    let mut nodes = Vec::new();
+    for (id, slots) in masters {
+        let mut node = ask_lone(roster, id)?;
+        // The epoch comes first, so that a later run chooses this node again. It also beats the claim
+        // of the node's former self.
+        if node.epoch == 0 {
+            epoch = epoch.saturating_add(1);
+            node.peer.command(&["CLUSTER", "SET-CONFIG-EPOCH", &epoch.to_string()])?;
+        }
+        add_slots(&mut node, slots)?;
+        nodes.push(node);
+    }
+    if !roster.survey.members.is_empty() {
+        nodes.insert(0, Member::at(&roster.survey.entry, access)?);
+    }
+    let (host, entry) =
+        nodes.first().map(|it| (it.id, it.address())).ok_or_else(|| failed("no node joins"))?;
+    let mut survey = Survey::of_members(&entry, access, nodes);
+    for (id, _) in masters.iter().filter(|(id, _)| *id != host) {
+        meet(&mut survey, id, &host)?;
+    }
+    await_joining(&mut survey, |now| masters.iter().all(|(id, _)| now.member(id).is_some())).map(|()| entry)
+}
+
+/// Makes a duplicate a replica. A master with keys refuses REPLICATE, so it joins with a claim that
+/// loses. Unlike after FLUSHALL, it then usually keeps its copy until the master's has arrived.
+pub(super) fn demote(run: &mut Run, roster: &Roster, mut survey: Survey, it: &Duplicate) -> io::Result<()> {
+    let mut node = ask_lone(roster, &it.node)?;
+    let slots = node.holder()?.data.slots;
+    add_slots(&mut node, &slots)?;
+    // In a collision of epochs the duplicate could get the greatest one, and with it the slots.
+    for master in survey.members.iter_mut().filter(|it| it.is_master() && it.epoch == 0) {
+        master.peer.text(&["CLUSTER", "BUMPEPOCH"])?;
+    }
+    survey = survey.again()?;
+    survey.members.push(ask_lone(roster, &it.node)?);
+    destroy::give_up_claim(&mut survey, it, &roster.readings)?;
+    run.intent.retired.insert(it.node);
+    await_joining(&mut survey, |now| now.member(&it.node).is_some_and(|node| node.slots.is_empty()))?;
+    match survey.member(&it.node).and_then(|node| node.master) {
+        Some(master) if master == it.master => Ok(()),
+        _ => destroy::send(&mut survey, Step::Replicate(it.node, it.master), Consent::Older),
+    }
+}
+
+fn ask_lone(roster: &Roster, id: &NodeId) -> io::Result<Member> {
+    let address = roster.called(id);
+    let node = Some(Member::at(&address, &roster.survey.access)?).filter(|it| it.id == *id && it.is_lone());
+    node.ok_or_else(|| failed(format!("{address} has changed meanwhile. Run this command again")))
+}
+
+fn add_slots(node: &mut Member, slots: &SlotSet) -> io::Result<()> {
+    let missing = set_of(slots.iter_beyond(&node.slots).map(u16::from));
+    if missing.is_empty() {
+        return Ok(());
+    }
+    let bounds = missing.ranges().flat_map(<[_; 2]>::from).map(|slot| slot.to_string());
+    node.peer.command(&Vec::from_iter(["CLUSTER".into(), "ADDSLOTSRANGE".into()].into_iter().chain(bounds)))
+}
+
+/// Repeats the survey until it shows the new members, and all nodes agree.
+fn await_joining(survey: &mut Survey, has_joined: impl Fn(&Survey) -> bool) -> io::Result<()> {
+    let is_done = within(JOINING, || {
+        *survey = survey.again()?;
+        Ok(has_joined(survey) && Health::seen(survey).agree())
+    })?;
+    is_done.then_some(()).ok_or_else(|| {
+        failed(format!(
+            "the nodes do not agree {JOINING:?} after CLUSTER MEET. See that they reach each other's bus ports, and \
+             run this command again"
+        ))
+    })
+}

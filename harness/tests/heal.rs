@@ -1,0 +1,335 @@
+//! `fix` with the addresses of all nodes. After each repair all values must be there, the audit must
+//! find nothing, and a second run must change nothing.
+
+use std::net::Ipv4Addr;
+use std::{fs, io};
+
+use slotproof::admin::resp::Value;
+use slotproof::lab::client::Client;
+use slotproof::lab::cluster::{Cluster, Node, Program};
+use slotproof::lab::dataset::DataSet;
+use slotproof::lab::tools::{Output, run};
+
+use crate::support::{LIMIT, done, key_of, operate, redis_8, refused, says, slotproof, tool, valkey};
+
+const DATA: DataSet = DataSet(300);
+/// The hosts of three masters, and then those of their replicas.
+const SPREAD: [u8; 6] = [2, 3, 4, 3, 4, 2];
+
+struct Site {
+    cluster: Cluster,
+    program: Program,
+}
+
+impl Site {
+    fn new(program: Program, hosts: &[u8], options: &[&str]) -> io::Result<Self> {
+        // In protected mode, some servers accept no replica from another loopback address.
+        let usual =
+            ["--protected-mode", "no", "--cluster-node-timeout", "4000", "--repl-diskless-sync-delay", "0"];
+        let mut site = Self { cluster: Cluster::new(&[&usual, options].concat(), false)?, program };
+        hosts.iter().try_for_each(|host| site.start(*host).map(drop))?;
+        site.cluster.form(3)?;
+        for (master, replica) in site.cluster.nodes.iter().zip(&site.cluster.nodes[3..]) {
+            replica.ask(&format!("CLUSTER REPLICATE {}", master.id()?))?;
+        }
+        site.cluster.wait("the replicas are known and linked", |c| {
+            c.all(|it| {
+                let is_linked = !text(it, "INFO replication")?.contains("link_status:down");
+                Ok(is_linked && text(it, "CLUSTER NODES")?.matches("slave").count() == hosts.len() - 3)
+            })
+        })?;
+        DATA.write(&mut site.client()?)?;
+        for (n, master) in site.cluster.nodes[..hosts.len() - 3].iter().enumerate() {
+            let mut connection = master.connect()?;
+            connection.ask(&["SET", &key_of(6000 * n as u16, 0), "old"])?;
+            connection.ask(&["WAIT", "1", "0"])?;
+        }
+        Ok(site)
+    }
+
+    fn start(&mut self, host: u8) -> io::Result<usize> {
+        self.cluster.add_at(&self.program, Ipv4Addr::new(127, 0, 0, host))
+    }
+
+    fn address(&self, node: usize) -> String {
+        self.cluster.nodes[node].address()
+    }
+
+    fn addresses(&self) -> Vec<String> {
+        self.cluster.live().map(Node::address).collect()
+    }
+
+    fn client(&self) -> io::Result<Client> {
+        Client::new(&self.addresses())
+    }
+
+    /// Runs the tool, and checks its status. ALL stands for the running nodes, and ONE for the first.
+    fn tool(&self, line: &str, status: i32) -> io::Result<Output> {
+        let all = self.addresses();
+        let line = line.replace("ALL", &all.join(" ")).replace("ONE", &all[0]);
+        let out = run(&tool().to_string_lossy(), &Vec::from_iter(line.split(' ')), "", LIMIT)?;
+        eprintln!("$ slotproof {line}\n{}{}", out.stdout, out.stderr);
+        assert_eq!(out.status.code(), Some(status), "{line}");
+        Ok(out)
+    }
+
+    fn save_and_kill(&mut self, nodes: &[usize]) -> io::Result<()> {
+        self.cluster.wait("the nodes have saved", |c| {
+            nodes.iter().try_for_each(|n| c.nodes[*n].ask("SAVE").map(drop)).map(|()| true)
+        })?;
+        nodes.iter().for_each(|n| self.cluster.nodes[*n].kill());
+        Ok(())
+    }
+
+    fn restart_without_conf(&mut self, nodes: &[usize]) -> io::Result<()> {
+        for n in nodes {
+            fs::remove_file(self.cluster.nodes[*n].dir.join("nodes.conf"))?;
+            self.cluster.nodes[*n].restart()?;
+        }
+        self.await_loading()
+    }
+
+    /// Starts a node on another host, with the files of a stopped one.
+    fn relocate(&mut self, old: usize, host: u8) -> io::Result<()> {
+        let new = self.start(host)?;
+        self.cluster.nodes[new].dir = self.cluster.nodes[old].dir.clone();
+        self.cluster.nodes[new].restart()
+    }
+
+    fn await_loading(&self) -> io::Result<()> {
+        self.cluster.wait("all nodes have loaded", |c| c.all(|it| it.ask("DBSIZE").map(|_| true)))
+    }
+
+    /// Returns what each node says about its peers, its role and its slots.
+    fn roles(&self) -> io::Result<Vec<String>> {
+        let role = |node: &Node| {
+            let view = node.view()?;
+            let own = view.iter().find(|it| it.flags.contains("myself")).expect("its own line");
+            Ok(format!("{} {} {:?}", view.len(), own.master, own.slots))
+        };
+        self.cluster.live().map(role).collect()
+    }
+
+    /// Checks that the plan has this text, and that `fix` heals the cluster.
+    fn heals(&self, planned: &str) -> io::Result<()> {
+        says(&self.tool("plan fix ALL", 1)?, &[planned]);
+        self.is_healed_by("cluster fix ALL --yes")
+    }
+
+    fn is_healed_by(&self, line: &str) -> io::Result<()> {
+        says(&self.tool(line, 0)?, &["[OK] The cluster is in order."]);
+        says(&self.tool("audit ONE", 0)?, &["6 nodes answer, 0 do not", "the 3 masters"]);
+        DATA.verify(&mut self.client()?)?;
+        let roles = self.roles()?;
+        // Any change would need an answer.
+        says(&self.tool("cluster fix ALL", 0)?, &["[OK] The cluster is in order."]);
+        assert_eq!(self.roles()?, roles);
+        Ok(())
+    }
+
+    fn first_value(&self) -> io::Result<Value> {
+        let key = key_of(0, 0);
+        self.client()?.call(key.as_bytes(), &["GET", &key]).done()
+    }
+}
+
+fn text(node: &Node, request: &str) -> io::Result<String> {
+    Ok(node.ask(request)?.text().unwrap_or_default())
+}
+
+fn new_addresses(program: Program) -> io::Result<()> {
+    let mut site = Site::new(program, &SPREAD, &[])?;
+    site.save_and_kill(&[3, 4, 5, 0, 1, 2])?;
+    (0..6).try_for_each(|n| site.relocate(n, SPREAD[n] + 10))?;
+    site.await_loading()?;
+    site.cluster.wait("each node suspects its peers", |c| {
+        c.all(|it| Ok(text(it, "CLUSTER NODES")?.matches("fail").count() == 5))
+    })?;
+    site.heals("Tell all nodes the new addresses")?;
+    assert!(
+        site.cluster.all(|it| Ok(!text(it, "CLUSTER INFO")?.contains("auth-req_sent")))?,
+        "an election has begun"
+    );
+    Ok(())
+}
+
+fn one_new_address(program: Program) -> io::Result<()> {
+    let mut site = Site::new(program, &SPREAD, &[])?;
+    site.save_and_kill(&[3])?;
+    site.relocate(3, 9)?;
+    site.cluster.wait("its peers have the address", |c| {
+        c.all(|it| Ok(it.port == c.nodes[6].port || text(it, "CLUSTER NODES")?.contains(&site.address(6))))
+    })?;
+    site.cluster.wait("it has its link", |c| Ok(text(&c.nodes[6], "INFO")?.contains("link_status:up")))?;
+    site.is_healed_by("cluster fix ONE")
+}
+
+/// A replica is recreated at its address, and a master at a new one.
+fn recreated_nodes(program: Program) -> io::Result<()> {
+    let mut site = Site::new(program, &SPREAD, &[])?;
+    let replica = &mut site.cluster.nodes[4];
+    replica.kill();
+    fs::remove_dir_all(&replica.dir).and_then(|()| fs::create_dir(&replica.dir))?;
+    replica.restart()?;
+    site.cluster.nodes[0].kill();
+    site.start(SPREAD[0])?;
+    site.heals("is not in order")
+}
+
+/// The replica does not copy the empty node at once, and no election replaces its master.
+fn recreated_master(program: Program) -> io::Result<()> {
+    let mut site = Site::new(program, &SPREAD, &[])?;
+    site.cluster.nodes[3].ask("CONFIG SET cluster-replica-no-failover yes")?;
+    let master = &mut site.cluster.nodes[0];
+    master.set("repl-diskless-sync-delay", "600")?;
+    master.kill();
+    fs::remove_dir_all(&master.dir).and_then(|()| fs::create_dir(&master.dir))?;
+    master.restart()?;
+    says(&site.tool("plan fix ALL", 1)?, &[&format!("Promote {}", site.address(3))]);
+    site.tool("cluster fix ALL --yes", 0)?;
+    site.cluster.nodes[3].ask("CONFIG SET cluster-replica-no-failover no")?;
+    site.cluster
+        .wait("all know that", |c| c.all(|it| Ok(!text(it, "CLUSTER NODES")?.contains("nofailover"))))?;
+    site.is_healed_by("cluster fix ALL")
+}
+
+fn missing_replicas(program: Program) -> io::Result<()> {
+    let mut site = Site::new(program, &SPREAD, &[])?;
+    let removed = site.tool(&format!("cluster del-node ONE {}", site.address(3)), 0)?;
+    says(&removed, &[&format!("[RISK] New: master-without-replica: {} has", site.address(0))]);
+    site.cluster.nodes[3].kill();
+    site.start(SPREAD[3])?;
+    let planned = format!("Make the empty node {} a replica of {}", site.address(6), site.address(0));
+    says(&site.tool("plan fix ALL", 1)?, &[&planned]);
+    site.is_healed_by("plan fix ALL --yes")
+}
+
+fn crowded_hosts(program: Program) -> io::Result<()> {
+    let site = Site::new(program, &[2, 2, 3, 4, 4, 3], &[])?;
+    let roles = site.roles()?;
+    let plain = site.tool("cluster fix ONE --yes", 0)?;
+    says(&plain, &["[RISK] shard-on-one-host", "[RISK] majority-on-one-host"]);
+    says(&site.tool("cluster fix ALL", 1)?, &["in a manual failover"]);
+    assert_eq!(site.roles()?, roles);
+    let audit = site.tool("audit ONE", 1)?.stdout;
+    let command = audit.lines().find_map(|line| line.strip_prefix("    Run: slotproof ")).expect("a command");
+    site.is_healed_by(&format!("{command} --yes"))
+}
+
+/// The replica of the first shard has a newer snapshot than its master.
+fn no_conf(program: Program) -> io::Result<()> {
+    let mut site = Site::new(program, &SPREAD, &[])?;
+    let mut master = site.cluster.nodes[0].connect()?;
+    for words in [&["SAVE"][..], &["SET", &key_of(0, 0), "new"], &["WAIT", "1", "0"]] {
+        master.ask(words)?;
+    }
+    site.save_and_kill(&[3, 4, 5, 1, 2])?;
+    site.cluster.nodes[0].kill();
+    site.restart_without_conf(&[0, 1, 2, 3, 4, 5])?;
+    let (roles, all) = (site.roles()?, site.addresses());
+    refused(&["fix", &all[0], "--yes"], "seems to have lost its nodes.conf");
+    refused(&["fix", &all[0], &all[1], &all[3], "--yes"], "a shard seems to be missing");
+    assert_eq!(site.roles()?, roles);
+    site.heals(&format!("Make {} a replica of {}, which has had all its writes", all[0], all[3]))?;
+    assert_eq!(site.first_value()?.text().as_deref(), Some("new"));
+    Ok(())
+}
+
+/// Append-only files have no history. The copies of two shards are equal, and those of the first differ.
+fn no_conf_and_no_history(program: Program) -> io::Result<()> {
+    let mut site = Site::new(program, &SPREAD, &["--appendonly", "yes"])?;
+    site.cluster.wait("the files are whole", |c| {
+        c.all(|it| {
+            let info = text(it, "INFO persistence")?;
+            Ok(info.contains("aof_rewrite_in_progress:0") && info.contains("aof_rewrite_scheduled:0"))
+        })
+    })?;
+    site.cluster.nodes[3..].iter_mut().try_for_each(|it| it.terminate().map(drop))?;
+    site.cluster.nodes[0].ask(&format!("SET {} new", key_of(0, 0)))?;
+    site.cluster.nodes[..3].iter_mut().try_for_each(|it| it.terminate().map(drop))?;
+    site.restart_without_conf(&[0, 1, 2, 3, 4, 5])?;
+    let (roles, all) = (site.roles()?, site.addresses());
+    assert!(site.tool("cluster fix ALL --yes", 1)?.stderr.contains("Their keys differ"));
+    assert_eq!(site.roles()?, roles);
+    done(&["fix", &all[0], &all[1], &all[2], &all[4], &all[5], "--yes"])?;
+    site.is_healed_by("cluster fix ALL --yes --discard-last-copy")?;
+    assert_eq!(site.first_value()?.text().as_deref(), Some("new"));
+    Ok(())
+}
+
+/// A master comes back before any election, and so does the replica of another one.
+fn some_without_conf(program: Program) -> io::Result<()> {
+    let mut site = Site::new(program, &SPREAD, &[])?;
+    site.save_and_kill(&[4, 0])?;
+    site.restart_without_conf(&[4, 0])?;
+    site.is_healed_by("cluster fix ALL --yes")
+}
+
+fn only_copy_without_conf(program: Program) -> io::Result<()> {
+    let mut site = Site::new(program, &SPREAD[..3], &[])?;
+    site.save_and_kill(&[1])?;
+    site.restart_without_conf(&[1])?;
+    SPREAD[..3].iter().try_for_each(|host| site.start(*host).map(drop))?;
+    site.heals(&format!("Make {} the master of the 5461 slots", site.address(1)))
+}
+
+macro_rules! on_each_server {
+    ($($case:ident: $ours:literal, $valkey:literal;)*) => {$(
+        mod $case {
+            #[test]
+            #[ignore = $ours]
+            fn slotproof() -> std::io::Result<()> {
+                super::$case(super::slotproof())
+            }
+
+            #[test]
+            #[ignore = $valkey]
+            fn valkey() -> std::io::Result<()> {
+                super::$case(super::valkey())
+            }
+
+            #[test]
+            #[ignore = "long: 5 s"]
+            fn redis_8() -> std::io::Result<()> {
+                super::$case(super::redis_8())
+            }
+        }
+    )*};
+}
+
+on_each_server! {
+    new_addresses: "long: 5 s", "long: 5 s";
+    one_new_address: "long: 5 s", "needs Valkey 9.1";
+    recreated_nodes: "slow", "long: 5 s";
+    recreated_master: "long: 5 s", "long: 5 s";
+    missing_replicas: "slow", "long: 5 s";
+    crowded_hosts: "long: 5 s", "needs Valkey 9.1";
+    no_conf: "slow", "long: 5 s";
+    no_conf_and_no_history: "long: 5 s", "needs Valkey 9.1";
+    some_without_conf: "long: 5 s", "long: 5 s";
+    only_copy_without_conf: "long: 5 s", "long: 5 s";
+}
+
+#[test]
+#[ignore = "slow"]
+fn what_cannot_become_a_healthy_cluster_is_refused() -> io::Result<()> {
+    let [one, other] =
+        [(); 2].map(|()| Cluster::start(2, &slotproof(), &["--cluster-node-timeout", "1000"], false));
+    let (one, mut other) = (one?, other?);
+    let [first, second, foreign] = [&one.nodes[0], &one.nodes[1], &other.nodes[0]].map(Node::address);
+    refused(&["fix", &first, &second, "--yes"], "slotproof cluster create");
+    one.form(2)?;
+    other.form(2)?;
+    refused(&["fix", &first, &foreign, "--yes"], "belong to different clusters");
+    other.nodes[0].kill();
+    refused(&["fix", &first, &foreign, "--yes"], "Each named node must answer");
+    done(&["fix", "127.0.0.1", &one.nodes[0].port.to_string()])?;
+    one.nodes[0].ask("CONFIG SET cluster-preferred-endpoint-type hostname")?;
+    let out = operate(&["fix", &first], "")?;
+    assert!(
+        out.status.code() == Some(1) && out.stderr.contains("not in order: unreachable-address"),
+        "{}",
+        out.text()
+    );
+    Ok(())
+}
