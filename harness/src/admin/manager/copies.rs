@@ -25,13 +25,17 @@ pub(crate) fn spare_last_copy(survey: &Survey, step: Step, consent: Consent) -> 
     let [at, other] = step.nodes();
     let mut nodes = Sightings::new();
     let mut refusals = 0;
+    let is_given_up = |danger: &Danger| {
+        consent == Consent::Older && matches!(danger, Danger::Empties(sign) if !sign.forbids_removal())
+    };
+    let danger = |nodes: &Sightings| step.danger(nodes, consent).filter(|it| !is_given_up(it));
     within(FIRST_COPY_LIMIT, || {
         nodes = survey.sight(&[at, other]);
         // A reading is not atomic. A replica that changes its master within one looks like a last copy.
         refusals = if awaits_first_copy(at, &nodes) { 0 } else { refusals + 1 };
-        Ok(!matches!(step.danger(&nodes, consent), Some(Danger::Empties(_))) || refusals > 1)
+        Ok(!matches!(danger(&nodes), Some(Danger::Empties(_))) || refusals > 1)
     })?;
-    let Some(danger) = step.danger(&nodes, consent) else { return Ok(()) };
+    let Some(danger) = danger(&nodes) else { return Ok(()) };
     let node = quote(&survey.called(&at));
     let (why, advice) = match danger {
         Danger::Changed => {

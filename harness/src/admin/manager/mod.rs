@@ -15,6 +15,7 @@ pub(crate) mod health;
 pub(crate) mod hidden;
 pub(crate) mod jobs;
 pub(crate) mod layout;
+pub(crate) mod locked_out;
 pub(crate) mod masterless;
 mod members;
 pub(crate) mod misplaced;

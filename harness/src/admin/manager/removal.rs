@@ -7,7 +7,7 @@ use slotproof_model::recipe::membership::{Consent, Step, leave};
 
 use super::copies::spare_last_copy;
 use super::survey::{Survey, is_address};
-use super::{failed, jobs, quote};
+use super::{failed, jobs, locked_out, quote};
 use crate::admin::observe::Reading;
 
 /// Returns the steps that remove a node. It does not look for jobs.
@@ -28,6 +28,7 @@ pub(crate) fn removable(survey: &mut Survey, id: NodeId, consent: Consent) -> io
         }
     }
     let steps = leave(id, &survey.roles()).ok_or_else(|| failed("no other master is left"))?;
+    let consent = locked_out::consent(survey, id, consent);
     steps.iter().try_for_each(|step| spare_last_copy(survey, *step, consent))?;
     // A node that its peers still hear would tell them about the removed node again.
     match survey.absent.iter().find(|a| a.id != id && !survey.is_suspected(&a.id)) {

@@ -11,7 +11,7 @@ use super::replace::follow::await_file;
 use super::{MemberOptions, Run, change, destroy};
 use crate::admin::manager::copies::spare_last_copy;
 use crate::admin::manager::removal::{named, removable};
-use crate::admin::manager::{Console, Member, Survey, failed, jobs, quote};
+use crate::admin::manager::{Console, Member, Survey, failed, jobs, locked_out, quote};
 use crate::admin::observe::Reading;
 use crate::admin::readiness;
 use crate::admin::reshard::Access;
@@ -81,7 +81,13 @@ pub(super) fn remove(
     consent: Consent,
 ) -> io::Result<()> {
     let address = jobs::called(survey, &id);
+    let consent = locked_out::consent(survey, id, consent);
     let steps = removable(survey, id, consent)?;
+    if consent == Consent::Older {
+        console.say(format_args!("[WARNING] {address} cannot log in at its master. Its outdated copy is deleted."));
+        // Its first sighting would be reported as a last copy that is in danger.
+        run.before.remove(&id);
+    }
     jobs::none_at(console, survey, id)?;
     readiness::after_steps(survey, &steps)?.enforce(console)?;
     if survey.members.len() + survey.absent.len() == 1 {

@@ -7,6 +7,7 @@
 
 mod add_node;
 mod added;
+mod answered;
 mod atomic;
 mod blacklist;
 mod claim;

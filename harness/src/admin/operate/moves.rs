@@ -13,7 +13,7 @@ use super::atomic::Migration;
 use super::gate::Gate;
 use super::kept::{read_back, with_doubts};
 use super::tally::Tally;
-use super::{MigrationOptions, Run, change, found_jobs};
+use super::{MigrationOptions, Run, answered, change, found_jobs};
 use crate::admin::manager::choose::{self, all_sources, master, number, taken, unknown};
 use crate::admin::manager::health::report;
 use crate::admin::manager::shell::quote;
@@ -60,6 +60,9 @@ pub fn reshard_with(
 ) -> io::Result<()> {
     change(console, |console, run| {
         let mut survey = put_in_order(console, run, entry, access, options, "resharding")?;
+        if wanted.slots.is_none() || wanted.to.is_none() || wanted.from.is_none() {
+            run.release();
+        }
         let slots = match wanted.slots {
             Some(n) => n,
             None => ask_number(console)?,
@@ -146,7 +149,7 @@ fn propose(
             first.to
         ));
     }
-    make(console, survey, options, plan, choice)
+    make(console, run, survey, options, plan, choice)
 }
 
 /// `rebalance`: moves slots so that each master has its share.
@@ -200,7 +203,7 @@ pub fn rebalance_with(
         let plan = shares.moves();
         show_ranges(console, &survey, &plan);
         let choice = plan_and_choose(console, run, &mut survey, &plan, options)?;
-        make(console, &mut survey, options, &plan, choice)
+        make(console, run, &mut survey, options, &plan, choice)
     })
 }
 
@@ -225,6 +228,7 @@ fn plan_and_choose(
     plan: &[Move],
     options: &MigrationOptions,
 ) -> io::Result<Choice> {
+    answered::resume(console, run, survey, plan, &gate(survey, options))?;
     run.narrow_to(console, survey, &Vec::from_iter(plan.iter().flat_map(|it| [it.from, it.to])))?;
     for to in BTreeSet::from_iter(plan.iter().map(|it| it.to)) {
         run.require(Goal::Owns(to, set_of(plan.iter().filter(|it| it.to == to).map(|it| it.slot))));
@@ -233,6 +237,9 @@ fn plan_and_choose(
     gate(survey, options).before_plan(console, survey, plan, may_be_atomic)?;
     survey.require_databases(plan)?;
     let terms = MoveTerms { strategy: options.possible(console, survey, plan)?, ..options.terms()? };
+    if !options.moves.yes {
+        run.release();
+    }
     planner::choose(console, survey, plan, &options.moves, terms)
 }
 
@@ -243,12 +250,14 @@ fn gate(survey: &Survey, options: &MigrationOptions) -> Gate {
 /// Makes the moves in the chosen way.
 fn make(
     console: &mut dyn Console,
+    run: &mut Run,
     survey: &mut Survey,
     options: &MigrationOptions,
     plan: &[Move],
     Choice { atomic, checked }: Choice,
 ) -> io::Result<String> {
     // The plan and the questions have taken time.
+    answered::resume(console, run, survey, plan, &gate(survey, options))?;
     jobs::none_under_way(survey)?;
     let gate = gate(survey, options);
     let masters = BTreeSet::from_iter(plan.iter().flat_map(|it| [it.from, it.to]));

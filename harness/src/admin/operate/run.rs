@@ -19,6 +19,7 @@ use crate::admin::reshard::Access;
 pub(crate) struct Run {
     pub(super) access: Access,
     claim: Claim,
+    is_released: bool,
     pub(super) addresses: Addresses,
     /// What each node said when this run first asked it.
     pub(super) before: Sightings,
@@ -86,6 +87,29 @@ impl Run {
         copies::none_ahead(survey, &self.before, |id| shards.contains_key(id))?;
         self.warn_of_last_copies(console, survey);
         Ok(())
+    }
+
+    /// Gives the claim up before a question. Its answer may take hours, in which other runs can work.
+    pub(super) fn release(&mut self) {
+        (self.claim, self.is_released) = (Claim::default(), true);
+    }
+
+    /// Takes a released claim again, and returns what `look` sees then. It first claims all nodes,
+    /// because targets that take slots at the same time can choose the same epoch.
+    pub(super) fn reclaim(
+        &mut self,
+        console: &mut dyn Console,
+        look: impl Fn() -> io::Result<Survey>,
+    ) -> io::Result<Option<Survey>> {
+        if !std::mem::take(&mut self.is_released) {
+            return Ok(None);
+        }
+        let mut nodes = look()?.addresses();
+        self.claim.extend(console, &nodes, &self.access)?;
+        let now = look()?;
+        nodes.retain(|id, _| self.intent.nodes.contains(id));
+        self.claim.retain(&nodes);
+        Ok(Some(now))
     }
 
     /// Names a replica that is about to lose the last copy of its keys, whatever this run does.

@@ -16,7 +16,7 @@ pub(super) struct Check<'a> {
     pub(super) survey: &'a mut Survey,
     pub(super) nodes: &'a Nodes,
     pub(super) answer: Readiness,
-    /// Whether only slots move, so that their owner stays in the cluster with its users.
+    /// Whether the owner of the slots stays in the cluster with its users.
     pub(super) owner_stays: bool,
     /// The end of the time that all replicas together get to catch up.
     pub(super) lag_deadline: Option<Instant>,

@@ -110,7 +110,10 @@ impl Check<'_> {
 
     fn swaps_roles(&mut self, master: &Node, replica: &Node) -> io::Result<()> {
         self.saves(replica)?;
+        // A monitor keeps asking the former master.
+        self.owner_stays = true;
         self.serves_clients(master, replica, Weight::Obstacle)?;
+        self.owner_stays = false;
         // The replica of a cache that is always full is full too, which is no new risk.
         let [own, its] = [replica, master].map(|node| node.reading.memory().map(|it| it.limit));
         if own < its {

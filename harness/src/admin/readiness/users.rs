@@ -5,6 +5,10 @@ use std::collections::BTreeSet;
 
 use crate::admin::observe::Commands;
 
+/// Commands of monitors and replicas that a node never redirects.
+const KEYLESS: &str = "@admin @connection acl auth client cluster command config dbsize echo hello info \
+    lastsave latency ping psync replconf role slowlog sync time";
+
 /// A line of ACL LIST.
 #[derive(Default)]
 pub(super) struct User {
@@ -64,7 +68,10 @@ impl User {
 
     /// Whether it may use a key or a channel.
     pub(super) fn uses_slots(&self) -> bool {
-        self.selectors.iter().any(|selector| !selector.patterns.is_empty())
+        let is_keyless = |rule: &str| KEYLESS.split(' ').any(|name| rule.split('|').next() == Some(name));
+        self.selectors.iter().filter(|selector| !selector.patterns.is_empty()).any(|selector| {
+            !selector.commands.iter().filter_map(|rule| rule.strip_prefix('+')).all(is_keyless)
+        })
     }
 
     /// Returns what `other` lacks of this user. `used` has the commands in use at the node of this user, and

@@ -52,6 +52,30 @@ pub(super) fn compare(here: &mut Peer, there: &mut Peer, key: &[u8]) -> io::Resu
     compare_once(here, there, key)
 }
 
+impl Peer {
+    /// Whether this node has each key of another one with an equal value, in the selected database.
+    pub(crate) fn has_all_keys_of(&mut self, other: &mut Self) -> io::Result<bool> {
+        const KEYS_AT_ONCE: usize = 64;
+        let mut cursor = None;
+        while let Some(keys) = other.scan(&mut cursor)? {
+            for keys in keys.chunks(KEYS_AT_ONCE) {
+                let requests = Vec::from_iter(keys.iter().map(|key| vec![&b"DUMP"[..], key]));
+                let dumps = self.call_all(&requests)?.into_iter().zip(other.call_all(&requests)?);
+                for (key, dumps) in keys.iter().zip(dumps) {
+                    match dumps {
+                        // The key has expired.
+                        (_, Value::Nil) => {}
+                        (Value::Bulk(own), Value::Bulk(its))
+                            if own == its || compare(self, other, key)? == Compared::Equal => {}
+                        _ => return Ok(false),
+                    }
+                }
+            }
+        }
+        Ok(true)
+    }
+}
+
 fn compare_once(here: &mut Peer, there: &mut Peer, key: &[u8]) -> io::Result<Compared> {
     let (Some(mine), Some(its)) = (dump(here, key)?, dump(there, key)?) else { return Ok(Compared::Alone) };
     if mine == its {
