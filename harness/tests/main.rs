@@ -24,6 +24,7 @@ mod installed;
 mod limits;
 mod manual;
 mod mixed;
+mod moving;
 mod on_disk;
 mod operate;
 mod partial_order;

@@ -49,7 +49,7 @@ pub use self::peer::{Access, Peer};
 pub(crate) use self::peer::{Origin, before_passwords, short};
 pub(crate) use self::repair::Transport;
 pub(crate) use self::route::{Reached, Route};
-pub(crate) use self::sizes::Size;
+pub(crate) use self::sizes::{LargeKeys, Size};
 use crate::admin::resp::split_address;
 use waits::{is_stop, or_stopped};
 
@@ -117,8 +117,9 @@ pub struct Moved {
 pub(crate) struct Checked {
     /// Whether the targets held no keys of the slots that move.
     pub(crate) targets_were_empty: bool,
-    /// Keys that get a MIGRATE of their own, because many of them would block the source for long.
-    pub(crate) large_keys: BTreeSet<Vec<u8>>,
+    pub(crate) large_keys: LargeKeys,
+    /// Whether only some keys were measured. The others are, before their slots open.
+    pub(crate) is_sample: bool,
     /// The number of keys that move, and their estimated bytes if the sources have measured them.
     pub(crate) keys: usize,
     pub(crate) bytes: Option<u64>,

@@ -12,8 +12,8 @@ use crate::admin::manager::{
     AGREEMENT, Console, Member, MoveOptions, PlanFirst, Survey, WayOn, copies, failed, jobs, quote, set_of,
     within,
 };
-use crate::admin::readiness::{self, Filling, Lack, Readiness, Reason};
-use crate::admin::reshard::{Access, Move};
+use crate::admin::readiness::{self, Filling, Lack, NextMove, Readiness, Reason};
+use crate::admin::reshard::{Access, Checked, LargeKeys, Move};
 
 /// The time limit for one reply. A node that stands still is asked again, so this can be short.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
@@ -48,6 +48,10 @@ pub(super) struct Gate {
     /// The source and the target of the last move, and the memory of that target's shard.
     pair: Option<[NodeId; 2]>,
     filling: Filling,
+    /// The operator's large keys, if the plan has not found them all.
+    large_keys: Option<LargeKeys>,
+    /// How many slots may open after the last check.
+    pub(super) cleared: usize,
 }
 
 impl Gate {
@@ -63,12 +67,19 @@ impl Gate {
             survey: None,
             pair: None,
             filling: Filling::default(),
+            large_keys: None,
+            cleared: 0,
         }
     }
 
     /// Returns this gate for an operator that may accept that targets evict keys.
     pub(super) fn with_evictions(self, accepts_evictions: bool) -> Self {
         Self { accepts_evictions, ..self }
+    }
+
+    /// Makes the checks measure the keys that a plan has left out.
+    pub(super) fn complete(&mut self, checked: &Checked) {
+        self.large_keys = checked.is_sample.then(|| checked.large_keys.clone());
     }
 
     /// Returns this gate for finishing the moves that an earlier run has left open.
@@ -166,6 +177,7 @@ impl Gate {
             .map(|id| self.shards.values().find(|shard| shard.contains(&id)).cloned().unwrap_or_default());
         let (scope, mut filling) = (self.scope, Filling::default());
         let accepts_evictions = self.accepts_evictions;
+        let (large_keys, mut cleared) = (self.large_keys.clone(), 0);
         let counts = |reason: &Reason| match scope {
             _ if accepts_evictions && reason.is_eviction() => false,
             Scope::All => reason.concerns(is_atomic),
@@ -188,13 +200,14 @@ impl Gate {
                 return Ok(readiness::of_pairs(now, &[pair].into()));
             }
             let answer;
-            (answer, filling) = readiness::of_next_move(now, pair, slots, is_first)?;
+            let next = NextMove { pair, slots, is_first, is_atomic, large_keys: large_keys.as_ref() };
+            (answer, filling, cleared) = readiness::of_next_move(now, next)?;
             Ok(answer)
         })?;
         if accepts_evictions {
             filling.allow_evictions();
         }
-        self.filling = filling;
+        (self.filling, self.cleared) = (filling, cleared);
         Ok(has_waited)
     }
 

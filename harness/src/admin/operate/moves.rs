@@ -28,9 +28,9 @@ use crate::text::list;
 
 /// The greatest number of pairs of masters that a short answer names.
 const MAX_LISTED_PAIRS: usize = 3;
-/// A guarded move can have one slot in each group. Readiness is asked again after this number of slots and
-/// batches, because the move waits for the replicas by itself.
-const STEPS_BETWEEN_CHECKS: usize = 64;
+/// A guarded move can have one slot in each group. Readiness is asked again after the slots that it has
+/// cleared or this number of batches, because the move waits for the replicas by itself.
+const BATCHES_BETWEEN_CHECKS: usize = 64;
 
 /// `reshard`: moves slots to a node. Asks for missing parts of `wanted`. They move in the way of
 /// [`Strategy::Auto`].
@@ -399,6 +399,7 @@ fn move_keys(
     checked: Checked,
     mut gate: Gate,
 ) -> io::Result<()> {
+    gate.complete(&checked);
     gate.before_keys(console, plan)?;
     let mut operator = operator(survey, &options.moves)?;
     operator.checked = checked;
@@ -415,16 +416,19 @@ fn move_keys(
         if step == MoveStep::Waiting && !begun.contains_key(&it.slot) {
             return if console.stopped() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) };
         }
-        unchecked += usize::from(is_done || is_batch);
+        unchecked += usize::from(is_batch);
         let told = begun.entry(it.slot).or_insert_with(Told::nothing);
         let next = told.hear(console, survey, it, (done, plan.len()), step);
         if is_done {
             begun.remove(&it.slot);
             done += 1;
+            gate.cleared = gate.cleared.saturating_sub(1);
         }
         if ready.is_ok() && next.is_continue() {
             let goes_on = plan.get(done).is_some_and(|next| (next.from, next.to) == (it.from, it.to));
-            let is_due = !is_guarded || !goes_on || unchecked >= STEPS_BETWEEN_CHECKS;
+            let has_replicas = survey.replicas_of(&it.from) + survey.replicas_of(&it.to) > 0;
+            let is_cleared = is_guarded && has_replicas && goes_on && gate.cleared > 0;
+            let is_due = !is_cleared || unchecked >= BATCHES_BETWEEN_CHECKS;
             if is_batch {
                 ready = gate.after_batch();
             } else if is_done && begun.is_empty() && is_due {

@@ -1,9 +1,13 @@
 //! Lists and measures the keys that are to move, within a limit of work.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::time::{Duration, Instant};
 
+use slotproof_model::key_slot;
+
 use crate::admin::reshard::{Peer, Size};
+use crate::admin::resp::Value;
 
 /// The limits for measuring the keys of one change.
 #[derive(Clone, Copy)]
@@ -18,9 +22,13 @@ pub(crate) const THOROUGH: Effort = Effort { keys: 1_000_000, time: Duration::fr
 /// The effort for hand-overs. They send no MIGRATE, and a job whose keys do not fit is undone.
 pub(crate) const BRIEF: Effort = Effort { keys: 50_000, time: Duration::from_millis(500) };
 
-/// The effort directly before a step.
+/// The effort of a first look, which decides whether more keys are measured.
+pub(super) const FIRST: Effort = Effort { keys: 5000, time: Duration::from_secs(10) };
+/// The effort that leaves out no key.
+pub(super) const ALL: Effort = Effort { keys: usize::MAX, time: Duration::from_secs(86_400) };
+/// The effort between two batches.
 pub(super) const AGAIN: Effort = Effort { keys: 5000, time: Duration::from_millis(100) };
-/// The greatest number of keys of one slot that are measured. A node lists them in one step.
+/// The greatest number of keys of one slot that a node lists in one step.
 const MAX_OF_SLOT: usize = 100_000;
 /// The number of keys that are listed with one pipeline, unless one slot has more.
 const KEYS_AT_ONCE: usize = 5000;
@@ -37,11 +45,25 @@ pub(super) struct Budget {
     keys: usize,
     transfers: usize,
     until: Instant,
+    /// Whether SCAN lists the slots that have more than [`MAX_OF_SLOT`] keys.
+    scans: bool,
+    /// The measured bytes at which further keys make no difference.
+    enough: u64,
 }
 
 impl Budget {
     pub(super) fn new(transfers: usize, effort: Effort) -> Self {
-        Self { keys: effort.keys, transfers, until: Instant::now() + effort.time }
+        let (until, scans) = (Instant::now() + effort.time, effort.keys == ALL.keys);
+        Self { keys: effort.keys, transfers, until, scans, enough: u64::MAX }
+    }
+
+    /// Returns the budget that decides whether the keys of one source fit into this number of bytes.
+    pub(super) fn up_to(enough: u64) -> Self {
+        Self { enough, ..Self::new(1, ALL) }
+    }
+
+    fn allows(&self, keys: &Keys) -> bool {
+        Instant::now() < self.until && keys.measured_bytes <= self.enough
     }
 }
 
@@ -79,7 +101,7 @@ impl Keys {
         for database in databases {
             // The checks that use the samples look for them in database 0.
             let samples = (database > 0).then(|| keys.samples.clone());
-            let limits = (share, budget.until);
+            let limits = (share, &*budget);
             source.in_database(database, |source| keys.add_database(source, is_slotproof, slots, limits))?;
             keys.samples = samples.unwrap_or(keys.samples);
         }
@@ -89,19 +111,30 @@ impl Keys {
         Ok(keys)
     }
 
-    /// Adds the keys of the selected database. It measures about `most` of them, until a moment.
+    /// Adds the keys of the selected database. It measures about `most` of them, within a budget.
     fn add_database(
         &mut self,
         source: &mut Peer,
         is_slotproof: bool,
         slots: &[u16],
-        (most, until): (usize, Instant),
+        (most, budget): (usize, &Budget),
     ) -> io::Result<()> {
-        let counts: Vec<(u16, usize)> = source.keys_in_database(slots)?.into_iter().collect();
+        let mut counts: Vec<(u16, usize)> = source.keys_in_database(slots)?.into_iter().collect();
         let count = counts.iter().map(|(_, n)| *n).fold(0, usize::saturating_add);
         let (most, before) = (share(counts.iter().map(|(_, n)| *n).collect(), most), self.listed);
+        let crowded = BTreeSet::from_iter(counts.iter().filter(|(_, n)| *n > most).map(|(slot, _)| *slot));
+        let mut is_whole = crowded.is_empty();
+        if !is_whole && budget.scans && matches!(source.call(&["SCAN", "0"])?, Value::Array(_)) {
+            counts.retain(|(slot, _)| !crowded.contains(slot));
+            let mut cursor = None;
+            while budget.allows(self) && let Some(mut names) = source.scan(&mut cursor)? {
+                names.retain(|name| crowded.contains(&key_slot(name).into()));
+                self.measure(source, is_slotproof, names)?;
+            }
+            is_whole = budget.allows(self);
+        }
         let mut rest = &counts[..];
-        while !rest.is_empty() && (self.listed == before || Instant::now() < until) {
+        while !rest.is_empty() && (self.listed == before || budget.allows(self)) {
             let mut sum = 0;
             let fit = rest.iter().take(SLOTS_AT_ONCE).take_while(|(_, n)| {
                 sum += most.min(*n);
@@ -110,16 +143,25 @@ impl Keys {
             let (now, later) = rest.split_at(fit.count().max(1));
             let slots: Vec<u16> = now.iter().map(|(slot, _)| *slot).collect();
             let names: Vec<Vec<u8>> = source.list_keys(&slots, most)?.into_iter().flatten().collect();
-            let sizes =
-                if is_slotproof { source.sizes_by_length(&names)? } else { source.sizes_by_usage(&names)? };
-            names.into_iter().zip(sizes).for_each(|(name, size)| self.add(name, size));
+            self.measure(source, is_slotproof, names)?;
             rest = later;
         }
         // Clients may have written or deleted keys since they were counted.
-        let is_whole = rest.is_empty() && counts.iter().all(|(_, n)| *n <= most);
+        is_whole &= rest.is_empty();
         let listed = self.listed - before;
         self.count = self.count.saturating_add(if is_whole { listed } else { count.max(listed) });
         Ok(())
+    }
+
+    fn measure(&mut self, source: &mut Peer, is_slotproof: bool, names: Vec<Vec<u8>>) -> io::Result<()> {
+        let sizes = if is_slotproof { source.sizes_by_length(&names)? } else { source.sizes_by_usage(&names)? };
+        names.into_iter().zip(sizes).for_each(|(name, size)| self.add(name, size));
+        Ok(())
+    }
+
+    /// Whether some keys were not listed.
+    pub(super) fn is_sample(&self) -> bool {
+        self.listed < self.count
     }
 
     fn add(&mut self, name: Vec<u8>, size: Size) {

@@ -15,6 +15,17 @@ const NOTICEABLE: Duration = Duration::from_millis(250);
 /// The greatest number of keys of one source that are named.
 const MAX_NAMED: usize = 3;
 
+impl Transfer<'_> {
+    /// Whether the sample leaves so much of the source's memory unexplained that a key in it could
+    /// block the source for a quarter of the node timeout.
+    pub(super) fn may_hide_large_key(&self) -> bool {
+        let (reading, average) = (&self.source.reading, self.keys.average().unwrap_or(0));
+        let explained = average.saturating_mul(reading.keys().unwrap_or(0) as u64);
+        let rest = reading.number("used_memory").unwrap_or(u64::MAX).saturating_sub(explained);
+        Duration::from_millis(rest / BYTES_PER_MS) >= self.node_timeout.map_or(NOTICEABLE, |it| it / 4)
+    }
+}
+
 impl Check<'_> {
     pub(super) fn keys_are_small(&mut self, transfer: &Transfer<'_>) {
         let Transfer { source, target, keys, node_timeout } = transfer;

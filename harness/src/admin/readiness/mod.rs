@@ -24,7 +24,7 @@ mod writes;
 pub(crate) use answer::{Lack, Readiness, Reason, Weight, refuse_because};
 pub(crate) use context::{bytes, key_name};
 pub(crate) use keys::{BRIEF, THOROUGH};
-pub(crate) use moves::{of_moves, of_next_move, of_pairs};
+pub(crate) use moves::{NextMove, of_moves, of_next_move, of_pairs};
 pub(crate) use prospect::after_steps;
 pub(crate) use replicas::broken_replica;
 pub(crate) use room::{Filling, Receiver};

@@ -8,14 +8,31 @@ use slotproof_model::NodeId;
 
 use super::answer::{Lack, Readiness, Weight};
 use super::context::{Check, Transfer};
-use super::keys::{AGAIN, Budget, Effort, Keys};
+use super::keys::{ALL, Budget, Effort, FIRST, Keys, THOROUGH};
 use super::nodes::{Node, Nodes};
-use super::room::{Filling, has_free};
+use super::room::Filling;
 use crate::admin::manager::{Survey, counted, followers, jobs, ranges_text, set_of};
-use crate::admin::reshard::{Checked, Move, short};
+use crate::admin::reshard::{Checked, LargeKeys, Move, short};
 
-/// The number of slots whose keys are measured again while a source and a target are at work.
+/// The greatest numbers of slots and keys that one check clears for a move key by key. They cover a
+/// group of the operator, even if clients add some keys.
 const NEXT_SLOTS: usize = 64;
+const NEXT_KEYS: usize = 12_000;
+/// Up to this number of keys, a plan measures all of them if the room is in question.
+const FEW_KEYS: usize = 100_000;
+
+/// The next step of a source and a target.
+#[derive(Clone, Copy)]
+pub(crate) struct NextMove<'a> {
+    pub(crate) pair: [NodeId; 2],
+    /// All slots that are left for this pair.
+    pub(crate) slots: &'a [u16],
+    /// Whether the pair has not begun.
+    pub(crate) is_first: bool,
+    pub(crate) is_atomic: bool,
+    /// The set that gets the large keys of the next slots, if the plan has not found them all.
+    pub(crate) large_keys: Option<&'a LargeKeys>,
+}
 
 /// Checks all moves of a change, and their keys.
 ///
@@ -42,18 +59,26 @@ pub(crate) fn of_moves(
             check.answer.warn(Lack::Data, master.id, text);
         }
     }
-    let (mut budget, mut transfers) = (Budget::new(slots.len(), effort), Vec::new());
+    let (mut budget, mut transfers) = (Budget::new(slots.len(), FIRST), Vec::new());
     for ((to, from), slots) in &slots {
         let (source, target) = (nodes.needed(check.survey, from)?, nodes.needed(check.survey, to)?);
-        let peer = check.survey.peer(from)?;
-        let node_timeout = peer.directive("cluster-node-timeout")?.and_then(|ms| ms.parse().ok());
-        let keys = Keys::examine(peer, source.is_slotproof(), slots, &mut budget)?;
-        transfers.push(Transfer {
-            source,
-            target,
-            keys,
-            node_timeout: node_timeout.map(Duration::from_millis),
-        });
+        transfers.push(check.transfer([source, target], slots, &mut budget)?);
+    }
+    let mut budget = Budget::new(slots.len(), effort);
+    for incoming in transfers.chunk_by_mut(|a, b| a.target.id == b.target.id) {
+        let room = check.room_in_question(incoming);
+        for it in incoming.iter_mut().filter(|it| it.keys.is_sample()) {
+            let (pair, slots) = ([it.source, it.target], &slots[&(it.target.id, it.source.id)]);
+            if let Some(room) = room {
+                *it = check.transfer(pair, slots, &mut Budget::up_to(room))?;
+            }
+            if it.keys.is_sample() && it.may_hide_large_key() {
+                let wider = check.transfer(pair, slots, &mut budget)?;
+                if wider.keys.listed > it.keys.listed {
+                    *it = wider;
+                }
+            }
+        }
     }
     for transfer in &transfers {
         check.takes_clients(transfer.source, transfer.target)?;
@@ -74,21 +99,19 @@ pub(crate) fn of_moves(
     }
     check.answer.leave_out("keys that clients write after this plan");
     let bytes = transfers.iter().try_fold(0u64, |sum, it| Some(sum.saturating_add(it.keys.bytes()?)));
-    let large_keys = transfers.into_iter().flat_map(|it| it.keys.large).map(|(_, key)| key).collect();
-    Ok((check.answer, Checked { targets_were_empty: true, large_keys, keys: all, bytes }))
+    let large_keys = LargeKeys::default();
+    large_keys.lock().extend(transfers.into_iter().flat_map(|it| it.keys.large).map(|(_, key)| key));
+    Ok((check.answer, Checked { targets_were_empty: true, large_keys, is_sample: listed < all, keys: all, bytes }))
 }
 
-/// Checks a source and a target directly before slots move. `slots` are all that are left for this pair, and
-/// `is_first` says that the pair has not begun. Also returns the memory of the target's shard.
+/// Checks a source and a target directly before slots move. Also returns the memory of the
+/// target's shard, and how many of the slots may open before the next check.
 ///
 /// # Errors
 /// When a node stops answering during the check.
-pub(crate) fn of_next_move(
-    survey: &mut Survey,
-    pair: [NodeId; 2],
-    slots: &[u16],
-    is_first: bool,
-) -> io::Result<(Readiness, Filling)> {
+pub(crate) fn of_next_move(survey: &mut Survey, next: NextMove<'_>) -> io::Result<(Readiness, Filling, usize)> {
+    let NextMove { pair, slots, is_first, .. } = next;
+    let mut cleared = 0;
     let nodes = Nodes::of_shards(survey, pair);
     let mut check = Check::new(survey, &nodes);
     check.shards_serve(&[pair].into());
@@ -97,16 +120,10 @@ pub(crate) fn of_next_move(
         if is_first {
             check.holds_no_write(target)?;
         }
-        // No key has to be measured if all data of the source would fit.
-        let all = source.reading.number("used_memory");
-        if !all.is_some_and(|all| nodes.shard(target.id).all(|node| has_free(&node.reading, all))) {
-            let slots = if is_first { slots } else { &slots[..slots.len().min(NEXT_SLOTS)] };
-            let (peer, mut budget) = (check.survey.peer(&source.id)?, Budget::new(1, AGAIN));
-            let keys = Keys::examine(peer, source.is_slotproof(), slots, &mut budget)?;
-            check.target_has_room(&[Transfer { source, target, keys, node_timeout: None }]);
-        }
+        cleared = check.next_keys(source, target, next)?;
     }
-    Ok((check.answer, Filling::of(pair, slots, nodes.shard(pair[1]).map(|node| (node.id, &node.reading)))))
+    let filling = Filling::of(pair, slots, nodes.shard(pair[1]).map(|node| (node.id, &node.reading)));
+    Ok((check.answer, filling, cleared))
 }
 
 /// Checks only that the shards of these sources and targets are whole, serve, and are in sync.
@@ -118,6 +135,64 @@ pub(crate) fn of_pairs(survey: &mut Survey, pairs: &BTreeSet<[NodeId; 2]>) -> Re
 }
 
 impl Check<'_> {
+    /// Measures the keys of these slots at the source.
+    fn transfer<'a>(
+        &mut self,
+        [source, target]: [&'a Node; 2],
+        slots: &[u16],
+        budget: &mut Budget,
+    ) -> io::Result<Transfer<'a>> {
+        let peer = self.survey.peer(&source.id)?;
+        let node_timeout = peer.directive("cluster-node-timeout")?.and_then(|ms| ms.parse().ok());
+        let keys = Keys::examine(peer, source.is_slotproof(), slots, budget)?;
+        Ok(Transfer { source, target, keys, node_timeout: node_timeout.map(Duration::from_millis) })
+    }
+
+    /// Returns the room of a target if its plan measures all keys: that is quick, or a sample would
+    /// refuse the move.
+    fn room_in_question(&self, incoming: &[Transfer<'_>]) -> Option<u64> {
+        let target = incoming.first()?.target;
+        let room = self.room_of(target);
+        let count = incoming.iter().map(|it| it.keys.count).fold(0, usize::saturating_add);
+        let bytes = incoming.iter().try_fold(0u64, |sum, it| Some(sum.saturating_add(it.keys.bytes()?)))?;
+        let is_open = !self.takes_all(incoming.iter().map(|it| it.source), target);
+        (is_open && (count <= FEW_KEYS || bytes > room)).then_some(room)
+    }
+
+    /// Checks the keys of a job, or of the next slots key by key. Returns the number of these slots.
+    fn next_keys(&mut self, source: &Node, target: &Node, next: NextMove<'_>) -> io::Result<usize> {
+        let (pair, has_room) = ([source, target], self.takes_all([source], target));
+        if next.is_atomic {
+            if !has_room {
+                let mut job = self.transfer(pair, next.slots, &mut Budget::new(1, FIRST))?;
+                let room = self.room_of(target);
+                let is_left_to_nodes = self.undoes_overflow(source, target) && job.keys.bytes() <= Some(room);
+                if job.keys.is_sample() && !is_left_to_nodes {
+                    job = self.transfer(pair, next.slots, &mut Budget::up_to(room))?;
+                }
+                self.target_has_room(&[job]);
+            }
+            return Ok(next.slots.len());
+        }
+        let slots = &next.slots[..next.slots.len().min(NEXT_SLOTS)];
+        if has_room && next.large_keys.is_none() {
+            return Ok(slots.len());
+        }
+        let (held, mut sum) = (self.survey.peer(&source.id)?.keys_in_slots(slots)?, 0usize);
+        let fitting = slots.iter().take_while(|slot| {
+            sum = sum.saturating_add(held.get(*slot).copied().unwrap_or(0));
+            sum <= NEXT_KEYS
+        });
+        let slots = &slots[..fitting.count().max(1).min(slots.len())];
+        let transfer = self.transfer(pair, slots, &mut Budget::new(1, if has_room { THOROUGH } else { ALL }))?;
+        if let Some(large_keys) = next.large_keys {
+            self.keys_are_small(&transfer);
+            *large_keys.lock() = transfer.keys.large.iter().map(|(_, key)| key.clone()).collect();
+        }
+        self.target_has_room(&[transfer]);
+        Ok(slots.len())
+    }
+
     fn shards_serve(&mut self, pairs: &BTreeSet<[NodeId; 2]>) {
         let nodes = self.nodes;
         pairs.iter().for_each(|pair| self.shards_are_whole(*pair));

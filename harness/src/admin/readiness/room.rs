@@ -1,4 +1,7 @@
 //! Checks that the keys fit into the memory of the target and of its replicas.
+//!
+//! **A sample never lets a slot open.** Either the whole memory of the source fits, or each key of
+//! the slot is measured first.
 
 use std::io;
 
@@ -6,13 +9,13 @@ use slotproof_model::NodeId;
 
 use super::answer::{Lack, Reason, Weight};
 use super::context::{Check, Transfer, bytes};
-use super::keys::{AGAIN, BRIEF, Budget, Effort, Keys};
+use super::keys::{AGAIN, ALL, BRIEF, Budget, Effort, Keys};
 use super::nodes::Node;
 use crate::admin::manager::{Survey, counted};
 use crate::admin::observe::{Memory, Reading};
 use crate::admin::reshard::{Move, Peer, short};
 
-/// Sizes are estimates, and the tables of the target grow too. So this part is added: a tenth.
+/// The tables of the target grow too. So this part is added: a tenth.
 const MARGIN: u64 = 10;
 /// A batch that takes more memory has a large key, and says nothing about the next batch.
 const MAX_BATCH: u64 = 16 << 20;
@@ -60,6 +63,28 @@ impl Check<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Returns the bytes of keys for which each node of a shard is known to have room.
+    pub(super) fn room_of(&self, target: &Node) -> u64 {
+        let free = |node: &Node| node.reading.memory().map_or(0, |it| it.limit.saturating_sub(it.used));
+        self.nodes.shard(target.id).map(free).min().unwrap_or(0) / (MARGIN + 1) * MARGIN
+    }
+
+    /// Whether the target's shard has room for all that these sources hold.
+    pub(super) fn takes_all<'a>(&self, sources: impl IntoIterator<Item = &'a Node>, target: &Node) -> bool {
+        let held = sources.into_iter().map(|it| it.reading.number("used_memory").unwrap_or(u64::MAX));
+        held.fold(0, u64::saturating_add) <= self.room_of(target)
+    }
+
+    /// Whether the nodes measure the keys of a job themselves. The target of a hand-over undoes it at
+    /// `maxmemory`, which protects no replica with a lower limit.
+    pub(super) fn undoes_overflow(&self, source: &Node, target: &Node) -> bool {
+        let limit = |node: &Node| node.reading.memory().filter(|it| it.has_maxmemory).map(|it| it.limit);
+        let hands_over = |node: &Node| node.reading.has_open_handover().is_some();
+        hands_over(source)
+            && limit(target).is_some()
+            && self.nodes.shard(target.id).all(|node| hands_over(node) && limit(node) >= limit(target))
     }
 
     /// Checks the target of these transfers.
@@ -157,7 +182,9 @@ impl<'a> Receiver<'a> {
     /// # Errors
     /// When the holder does not answer.
     pub(crate) fn evicts_for(&self, holder: &mut Peer) -> io::Result<bool> {
-        let needed = still_needed(holder, self.slots, &self.arrived, BRIEF)?;
+        let held = Reading::of_info(holder)?.number("used_memory");
+        let effort = if held.is_some_and(|all| has_free(&self.reading, all)) { BRIEF } else { ALL };
+        let needed = still_needed(holder, self.slots, &self.arrived, effort)?;
         Ok(needed > 0 && !has_free(&self.reading, needed))
     }
 }
@@ -176,7 +203,9 @@ fn measured(node: &mut Peer, reading: &Reading, slots: &[u16], effort: Effort) -
 
 /// Returns the bytes of some keys. If their holder does not measure them, they take at most all of its memory.
 fn size(keys: &Keys, holder: &Reading) -> Option<u64> {
-    keys.bytes().or_else(|| holder.number("used_memory"))
+    let all = holder.number("used_memory");
+    let most = all.filter(|_| keys.is_sample()).unwrap_or(u64::MAX);
+    keys.bytes().map(|bytes| bytes.min(most)).or(all)
 }
 
 /// Follows the memory of the nodes with `maxmemory` while keys arrive. The source's estimate can be several

@@ -124,7 +124,8 @@ impl Operator {
     /// Splits keys into parts for one MIGRATE each. A large key moves alone, and so does a key of a
     /// [`BrokenBatch`].
     fn parts<'a>(&self, it: &Move, keys: &'a [Vec<u8>]) -> Vec<&'a [Vec<u8>]> {
-        let is_alone = |key: &Vec<u8>| self.checked.large_keys.contains(key) || self.guard.is_broken(it, key);
+        let large = self.checked.large_keys.lock();
+        let is_alone = |key: &Vec<u8>| large.contains(key) || self.guard.is_broken(it, key);
         keys.chunk_by(|a, b| !is_alone(a) && !is_alone(b)).collect()
     }
 

@@ -97,7 +97,11 @@ impl Operator {
                 bytes = bytes.min((memory.limit.saturating_sub(memory.used) / 4).max(memory.limit / 1000));
             }
         }
-        let count = count_fitting(keys, &self.master(&it.from)?.sizes_by_usage(keys)?, bytes);
+        let sizes = match self.guard.with_maxmemory(it).is_empty() {
+            true => self.master(&it.from)?.estimate_sizes(keys)?,
+            false => self.master(&it.from)?.sizes_by_usage(keys)?,
+        };
+        let count = count_fitting(keys, &sizes, bytes);
         if count < keys.len() {
             self.pace.shrink_to(count);
         }

@@ -145,7 +145,7 @@ impl Operator {
     pub(super) fn refuse_unreadable_keys(&mut self, it: &Move) -> io::Result<()> {
         let needs_journal =
             |key: &&Vec<u8>| !self.guard.replicas.is_empty() && key_slot(key) == Slot::new(it.slot);
-        let keys = Vec::from_iter(self.checked.large_keys.iter().filter(needs_journal).cloned());
+        let keys = Vec::from_iter(self.checked.large_keys.lock().iter().filter(needs_journal).cloned());
         keys.chunks(1).try_for_each(|key| self.fits_one_reply(it, key).map(drop))
     }
 
