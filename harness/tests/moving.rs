@@ -1,6 +1,7 @@
 //! What a move needs before it begins and before it succeeds, on each server and with each method.
 
 mod room;
+mod snapshots;
 
 use std::io;
 

@@ -46,6 +46,12 @@ impl Value {
         matches!(self, Self::Error(e) if e.starts_with("NOPERM"))
     }
 
+    /// Whether the reply says that the server has no such command or subcommand.
+    pub(crate) fn is_unknown(&self) -> bool {
+        let starts = ["ERR unknown command", "ERR unknown subcommand", "ERR Unknown subcommand"];
+        matches!(self, Self::Error(e) if starts.iter().any(|start| e.starts_with(start)))
+    }
+
     /// Turns an error reply into an error, and returns any other reply.
     pub fn ok(self) -> io::Result<Self> {
         match self {

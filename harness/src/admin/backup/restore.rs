@@ -68,6 +68,7 @@ pub fn restore(
             None => survey.addresses().into_keys().collect(),
         };
         run.narrow_to(console, &survey, &nodes).map_err(unchanged)?;
+        run.receivers.extend(&nodes);
         let mut target = Target::open(&mut survey, &contents).map_err(unchanged)?;
         let may_have_drafts = options.keep_existing
             || has_no_other_keys(console, entry, &contents, &mut target).map_err(unchanged)?;

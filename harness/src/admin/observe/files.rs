@@ -72,6 +72,18 @@ impl Reading {
         self.says("rdb_bgsave_in_progress", "1") || self.says("aof_rewrite_in_progress", "1")
     }
 
+    /// Whether the node has save points and no append-only file.
+    ///
+    /// # Errors
+    /// When the connection fails.
+    pub(crate) fn relies_on_snapshots(&self, peer: &mut Peer) -> io::Result<Option<bool>> {
+        if self.has_aof() == Some(true) {
+            return Ok(Some(false));
+        }
+        let told = peer.directive("save")?.map(|points| !points.is_empty());
+        Ok(told.or_else(|| Some(self.field("handover_files")? == "snapshot")))
+    }
+
     /// Returns the time since the node has finished its last snapshot.
     pub(crate) fn since_save(&self) -> Option<Duration> {
         let now = Duration::from_micros(self.number("server_time_usec")?);

@@ -32,8 +32,18 @@ pub(crate) fn change(
     work: impl FnOnce(&mut dyn Console, &mut Run) -> io::Result<String>,
 ) -> io::Result<()> {
     let mut run = Run::default();
-    let ended = work(console, &mut run);
-    let (outcome, after) = run.await_outcome(console, ended.is_ok())?;
+    let mut ended = work(console, &mut run);
+    let (mut outcome, mut after) = run.await_outcome(console, ended.is_ok())?;
+    if ended.is_ok() && outcome.is_done() {
+        let saved = run.save_targets(console, &after);
+        // A master can fail during the snapshots.
+        if !matches!(saved, Ok(false)) {
+            (outcome, after) = run.await_outcome(console, true)?;
+        }
+        if outcome.is_done() {
+            ended = saved.and(ended);
+        }
+    }
     if ended.is_ok() && !run.is_audited {
         run.name_added_findings(console, &after);
     }

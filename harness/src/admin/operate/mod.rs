@@ -32,6 +32,7 @@ mod rebuild;
 mod replace;
 mod run;
 mod slots;
+mod snapshots;
 mod strategy;
 mod tally;
 mod unplanned;

@@ -117,6 +117,8 @@ pub fn move_slots(
         let plan = choose::gathered(&survey, &slots, to);
         let (name, count) = (survey.called(&to), counted(plan.len(), "slot"));
         if plan.is_empty() {
+            // An interrupted run may have ended before the snapshot.
+            run.receivers.push(to);
             return Ok(format!("{name} owns the {} already.", jobs::shown(&slots)));
         }
         console.detail(format_args!("\nReady to move {count} to {name}."));
@@ -322,6 +324,7 @@ fn put_in_order(
         if !accepted(console, how.yes, question)? {
             return Err(failed("the open slots were not finished: nothing was done"));
         }
+        run.receivers.extend(unfinished.iter().map(|it| it.to));
         move_keys(
             console,
             &survey,

@@ -28,6 +28,8 @@ pub(crate) struct Run {
     pub(super) seats: BTreeMap<NodeId, Seat>,
     /// Whether the command has printed the findings of an audit.
     pub(super) is_audited: bool,
+    /// Masters that have got keys, as far as their slots and the goals do not show that.
+    pub(crate) receivers: Vec<NodeId>,
 }
 
 impl Run {

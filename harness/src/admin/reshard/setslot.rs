@@ -72,7 +72,7 @@ impl Peer {
         let bounds: Vec<String> = slots.ranges().map(|(first, last)| format!("{first} {last}")).collect();
         let mut requests = vec![split(&command.text_for_ranges(&bounds.join(" "), &NodeId::to_string))];
         let mut replies = self.call_all(&requests)?;
-        if replies.iter().any(|reply| is_unknown_subcommand(reply) || reply.is_denied()) {
+        if replies.iter().any(|reply| reply.is_unknown() || reply.is_denied()) {
             requests = slots.iter().map(|slot| words(command, slot.into())).collect();
             // Valkey waits two seconds for a stalled replica at each SETSLOT, so one is sent first.
             let (first, others) = requests.split_at(requests.len().min(1));
@@ -114,13 +114,6 @@ pub(super) fn words(command: &Command, slot: u16) -> Vec<String> {
 
 fn split(text: &str) -> Vec<String> {
     ["CLUSTER"].into_iter().chain(text.split(' ')).map(String::from).collect()
-}
-
-/// Whether a node does not know a subcommand. Before version 7.0, Redis began this text with a
-/// capital letter.
-fn is_unknown_subcommand(reply: &Value) -> bool {
-    let texts = ["ERR unknown subcommand", "ERR Unknown subcommand"];
-    matches!(reply, Value::Error(e) if texts.iter().any(|text| e.starts_with(*text)))
 }
 
 /// Returns the words of CLUSTER SETSLOT.

@@ -144,7 +144,7 @@ pub(crate) fn await_file(console: &mut dyn Console, node: &mut Peer) {
 ///
 /// # Errors
 /// When the replica makes no progress for `stall_time`, or cannot apply a write.
-pub(super) fn catch_up(master: &mut Peer, replica: &mut Peer, stall_time: Duration) -> io::Result<()> {
+pub(crate) fn catch_up(master: &mut Peer, replica: &mut Peer, stall_time: Duration) -> io::Result<()> {
     let (at_master, mut growth) = (ask(master, "replication")?, Growth::new());
     let wanted = at_master.offset().filter(|_| at_master.is_master() == Some(true));
     let wanted = wanted.ok_or_else(|| failed(format!("{} is no longer a master", master.address())))?;
