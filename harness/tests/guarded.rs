@@ -286,8 +286,8 @@ fn a_missing_right_switches_no_guard_off_in_silence() -> io::Result<()> {
     };
     for rule in ["-multi", "-exec", "-dump", "-pttl", "-asking", "-restore"] {
         allow(rule)?;
-        let out = refused(&words(&line), "The journal of the move needs");
-        assert!(out.stderr.contains("0 of 1 slots are moved, and no slot is open"), "{}", out.text());
+        let out = refused(&words(&line), &format!("ACL SETUSER default +{}.", &rule[1..]));
+        assert!(out.stderr.contains("this change has not begun"), "{}", out.text());
     }
     allow("-publish")?;
     says(&done(&words(&line))?, &["Grant +publish"]);

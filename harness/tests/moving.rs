@@ -1,5 +1,6 @@
 //! What a move needs before it begins and before it succeeds, on each server and with each method.
 
+mod commands;
 mod room;
 mod snapshots;
 

@@ -154,7 +154,7 @@ const INNER_LAYERS: &[Layers] = &[
     Layers {
         folder: "admin/readiness",
         order: "answer < nodes < keys < context < users < clients < writes < replicas < formats < large < reach < room \
-                < shard < moves < successor < prospect < mod",
+                < shard < moves < successor < needs < prospect < mod",
         ..PLANNER
     },
     Layers { folder: "admin/planner/repair", order: "trouble < shell < search < checked < mod", ..PLANNER },

@@ -18,6 +18,7 @@ use crate::admin::manager::shell::quote;
 use crate::admin::manager::{Console, Member, Survey, counted, failed};
 use crate::admin::observe::Reading;
 use crate::admin::operate::{change, synchronise};
+use crate::admin::readiness::Needs;
 use crate::admin::reshard::{Access, Peer};
 
 /// How long a replica may make no progress.
@@ -68,6 +69,7 @@ pub fn restore(
             None => survey.addresses().into_keys().collect(),
         };
         run.narrow_to(console, &survey, &nodes).map_err(unchanged)?;
+        Needs::of_restore(&survey, &nodes).require(&mut survey).map_err(unchanged)?;
         run.receivers.extend(&nodes);
         let mut target = Target::open(&mut survey, &contents).map_err(unchanged)?;
         let may_have_drafts = options.keep_existing

@@ -8,6 +8,7 @@ mod commands;
 mod files;
 mod login;
 mod memory;
+pub(crate) mod probes;
 mod reading;
 mod replication;
 

@@ -79,6 +79,7 @@ fn add(console: &mut dyn Console, run: &mut Run, wanted: &Add, access: &Access) 
         console.say(format_args!(">>> {node} is part of this cluster already."));
         outlast_bans(&survey, new.id)?;
     }
+    readiness::Needs::of_steps(&steps).require(&mut survey)?;
     readiness::after_steps(&mut survey, &steps)?.enforce(console)?;
     run.require(Goal::Joined(new.id));
     run.intent.goals.extend(master.map(|master| Goal::Follows(new.id, master)));

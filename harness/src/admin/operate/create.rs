@@ -166,6 +166,11 @@ fn form(console: &mut dyn Console, run: &mut Run, survey: &mut Survey, wanted: &
             ">>> An interrupted run has configured {begun} of these nodes already. Only the missing steps are done."
         ));
     }
+    let mut needs = readiness::Needs::of_steps(&plan.replications(&nodes));
+    plan.slots.keys().for_each(|id| needs.sends(*id, &["cluster|addslots"]));
+    nodes.iter().for_each(|node| needs.sends(node.id, &["cluster|set-config-epoch"]));
+    nodes.iter().skip(1).for_each(|node| needs.sends(node.id, &["cluster|meet"]));
+    needs.require(survey)?;
     readiness::after_steps(survey, &plan.replications(&nodes))?.enforce(console)?;
     if !accepted(console, wanted.yes, "Can I set the above configuration? (type 'yes' to accept): ")? {
         return Err(failed("the configuration was not accepted: nothing was done"));

@@ -89,6 +89,7 @@ pub(super) fn remove(
         run.before.remove(&id);
     }
     jobs::none_at(console, survey, id)?;
+    readiness::Needs::of_steps(&steps).require(survey)?;
     readiness::after_steps(survey, &steps)?.enforce(console)?;
     if survey.members.len() + survey.absent.len() == 1 {
         console.say(format_args!(

@@ -23,6 +23,7 @@ use crate::admin::manager::{
 };
 use crate::admin::observe::Reading;
 use crate::admin::planner::{self, Choice, MoveTerms, Strategy};
+use crate::admin::readiness::Needs;
 use crate::admin::reshard::{Access, Checked, Move, MoveStep, Operator, has_saved_journals};
 use crate::text::list;
 
@@ -242,7 +243,8 @@ fn plan_and_choose(
     if !options.moves.yes {
         run.release();
     }
-    planner::choose(console, survey, plan, &options.moves, terms)
+    let choice =     planner::choose(console, survey, plan, &options.moves, terms)?;
+    Needs::of_moves(survey, plan, choice.atomic).require(survey).map(|()| choice)
 }
 
 fn gate(survey: &Survey, options: &MigrationOptions) -> Gate {

@@ -23,6 +23,7 @@ use crate::admin::manager::{
     self, AGREEMENT, Console, JOINING, MoveOptions, Survey, Way, copies, counted, failed, within,
 };
 use crate::admin::planner;
+use crate::admin::readiness::Needs;
 use crate::admin::reshard::{Access, Peer};
 use compare::{Compared, Pair};
 
@@ -84,6 +85,7 @@ fn take_steps(
         return Ok(format!("Nothing was left to do: {old} has left, and {new} is part of a cluster."));
     };
     planner::allow_replacement(console, &mut found, &options.plan)?;
+    Needs::of_replacement(&found, options.compare).require(&mut found.survey)?;
     run.require(Goal::Joined(found.new));
     for _ in 0..MAX_STEPS {
         // The plan has taken time, and each step changes the cluster.

@@ -15,6 +15,7 @@ use slotproof_model::{Slot, key_slot};
 
 use super::journal::{Entry, Journal, directory, now_ms};
 use super::replicas::Position;
+use crate::admin::observe::probes;
 use crate::admin::reshard::peer::{CLOSED, short};
 use crate::admin::reshard::route::{migrate_time, migrate_words};
 use crate::admin::reshard::{Move, Observer, Operator, Peer, Route};
@@ -41,20 +42,12 @@ impl Operator {
         if self.guard.replicas.is_empty() {
             return Ok(());
         }
-        let key = "slotproof:rights";
-        let reading = vec![vec!["DUMP", key], vec!["PTTL", key], vec!["MULTI"], vec!["EXEC"]];
-        for (id, requests) in
-            [(it.from, reading), (it.to, vec![vec!["ASKING"], vec!["RESTORE", key, "-1", ""]])]
-        {
-            let master = self.master(&id)?;
-            for (words, reply) in requests.iter().zip(master.call_all(&requests)?) {
-                if matches!(&reply, Value::Error(e) if e.contains("NOPERM") || e.starts_with("ERR unknown command"))
-                {
-                    let refusal = master.unexpected(&words[..1], &reply);
-                    return Err(io::Error::other(format!(
-                        "{refusal}. The journal of the move needs +multi +exec +dump +pttl +asking +restore"
-                    )));
-                }
+        for (id, names) in [it.from, it.to].iter().zip(probes::JOURNAL) {
+            let master = self.master(id)?;
+            if let Some((name, reply)) = probes::refused(master, names)?.first() {
+                let refusal = master.unexpected(&[name.to_uppercase()], reply);
+                let all = probes::JOURNAL.concat().join(" +");
+                return Err(io::Error::other(format!("{refusal}. The journal of the move needs +{all}")));
             }
         }
         Ok(())

@@ -127,7 +127,9 @@ impl Command {
             "restore" => is_short(3),
             "function-restore" => is_short(2),
             "cluster-migrateslots" | "cluster-migration-import" => words.len() < 5,
-            _ => false,
+            "restore-asking" => is_short(3),
+            _ if name.starts_with("cluster-") => word(2) == "none",
+            _ => name == "migrate" && word(2) == "none",
         };
         Self {
             name,
