@@ -3,6 +3,7 @@
 mod commands;
 mod room;
 mod snapshots;
+mod vanished;
 
 use std::io;
 

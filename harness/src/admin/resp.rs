@@ -11,7 +11,8 @@ use std::time::Duration;
 
 use slotproof_node::net::BlockingConnection;
 
-use paced::Paced;
+pub(crate) use paced::SILENCE;
+use paced::{HasVanished, Paced};
 pub use tls::{Tls, TlsOptions};
 
 /// A reply.
@@ -137,9 +138,13 @@ impl Connection {
 
     /// Sets the time limit for each read and each write.
     pub fn set_patience(&self, patience: Duration) -> io::Result<()> {
-        let stream = self.stream.get_ref().connection.socket();
-        stream.set_read_timeout(Some(patience))?;
-        stream.set_write_timeout(Some(patience))
+        self.stream.get_ref().set_limit(patience)
+    }
+
+    /// Lets `has_vanished` end a wait before the time limit.
+    pub(crate) fn look_out(&mut self, address: String, has_vanished: HasVanished, patience: Duration) -> io::Result<()> {
+        self.stream.get_mut().lookout = Some((address, has_vanished));
+        self.set_patience(patience)
     }
 
     /// Returns the address of the other side.
@@ -176,7 +181,7 @@ impl Connection {
 
     /// Sends all requests that were added.
     pub fn flush(&mut self) -> io::Result<()> {
-        self.stream.get_mut().connection.write_all(&self.out)?;
+        self.stream.get_mut().write_all(&self.out)?;
         self.out.clear();
         Ok(())
     }

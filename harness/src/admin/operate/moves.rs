@@ -493,6 +493,9 @@ fn after_failure(survey: &Survey, now: Option<Survey>, plan: &[Move], done: usiz
 /// Returns an operator that moves slots with these options.
 pub(super) fn operator(survey: &Survey, how: &MoveOptions) -> io::Result<Operator> {
     let mut operator = survey.operator()?;
+    for role in survey.roles() {
+        role.master.into_iter().for_each(|master| operator.note_replica(role.id, master));
+    }
     operator.batch = how.pipeline;
     operator.migrate_timeout_ms = how.timeout_ms;
     operator.replace = how.replace;

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::sync::Arc;
 
 use slotproof_model::NodeId;
 use slotproof_model::recipe::outcome::{Goal, Intent};
@@ -12,7 +13,7 @@ use super::claim::Claim;
 use crate::admin::manager::placement::Seat;
 use crate::admin::manager::sightings::{self, Addresses};
 use crate::admin::manager::{Console, Survey, copies, failed};
-use crate::admin::reshard::Access;
+use crate::admin::reshard::{Access, Lookout};
 
 /// One run of a command. [`change`](super::change) makes it, and judges it in the end.
 #[derive(Default)]
@@ -20,6 +21,7 @@ pub(crate) struct Run {
     pub(super) access: Access,
     claim: Claim,
     is_released: bool,
+    lookout: Option<Arc<Lookout>>,
     pub(super) addresses: Addresses,
     /// What each node said when this run first asked it.
     pub(super) before: Sightings,
@@ -69,8 +71,11 @@ impl Run {
         Ok(())
     }
 
-    /// Like [`Self::begin`], for each node of the cluster.
+    /// Like [`Self::begin`], for each node of the cluster. Such a run can move keys, with long time
+    /// limits. So it also looks out for nodes that vanish.
     pub(crate) fn begin_with_all(&mut self, console: &mut dyn Console, survey: &Survey) -> io::Result<()> {
+        let nodes = survey.members.iter().map(|it| (it.address(), [it.id, it.role().master.unwrap_or(it.id)]));
+        self.lookout = Some(Lookout::start(nodes.collect(), &survey.access));
         self.begin(console, survey, &survey.addresses())
     }
 

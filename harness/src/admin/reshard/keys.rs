@@ -12,7 +12,7 @@ use super::compare::{Compared, compare};
 use super::confirm::{RETRY_PAUSE, Retries, TARGET_REPLIED, lacks_replica};
 use super::peer::{Peer, error_reply, short};
 use super::waits::pause;
-use super::{Move, MoveStep, Observer, Operator, Route};
+use super::{Lookout, Move, MoveStep, Observer, Operator, Route};
 use crate::admin::resp::Value;
 
 /// How often a MIGRATE is repeated after IOERR, or after the target had copies of keys.
@@ -266,6 +266,7 @@ impl Operator {
         self.refuse_restarted(&[it.from, it.to])?;
         self.guard.note_batch(it);
         let before = self.source_before(it)?;
+        Lookout::expect_work(self.master(&it.from)?.address(), self.large_bytes(it, keys));
         let (option, begun) = (replace.then_some("REPLACE"), Instant::now());
         let reply = match self.guard.is_recording {
             true => self.migrate_with_journal(it, (&route, option), keys, observer),
@@ -295,6 +296,13 @@ impl Operator {
                 Ok(Err(reply))
             }
         }
+    }
+
+    /// Returns 0 for keys that were measured and are small. Others take at most the memory of the source.
+    fn large_bytes(&self, it: &Move, keys: &[Vec<u8>]) -> u64 {
+        let large = self.checked.large_keys.lock();
+        let are_small = self.checked.bytes.is_some() && !keys.iter().any(|key| large.contains(key));
+        if are_small { 0 } else { self.guard.memory.get(&it.from).copied().unwrap_or(u64::MAX) }
     }
 
     /// Adapts the batch to a MIGRATE. One that has not reached its target shows nothing about that.

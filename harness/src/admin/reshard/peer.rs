@@ -15,8 +15,9 @@ use slotproof_model::nodes_conf::{self, Loaded};
 use slotproof_model::{Slot, SlotSet, key_slot};
 
 use super::ahead::Ahead;
+use super::lookout::Lookout;
 use super::session::{Session, is_repeatable};
-use crate::admin::resp::{Connection, Tls, Value, info_field};
+use crate::admin::resp::{Connection, SILENCE, Tls, Value, info_field};
 
 /// The number of requests that are sent before their replies are read.
 const BATCH: usize = 512;
@@ -615,6 +616,9 @@ impl Peer {
         let mut connection =
             Connection::open_with(&target, self.access.patience, Tls::for_process().as_ref())
                 .map_err(|e| io::Error::new(e.kind(), format!("{address}: cannot connect: {e}")))?;
+        if self.access.patience > SILENCE && Lookout::of(&address).is_some() {
+            connection.look_out(address, Lookout::has_vanished, self.access.patience)?;
+        }
         let login = self.access.login().map(|words| Vec::from_iter(words.into_iter().map(Vec::from)));
         for words in login.iter().chain(self.session.settings.values()) {
             let name = &words[..1];

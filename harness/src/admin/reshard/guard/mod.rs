@@ -47,6 +47,8 @@ pub(super) struct Guard {
     limits_replies: BTreeMap<NodeId, bool>,
     /// The masters that had a limit on their memory when they were first asked.
     limited: BTreeSet<NodeId>,
+    /// The bytes that each master used then.
+    pub(super) memory: BTreeMap<NodeId, u64>,
     /// The database whose keys move at the moment.
     database: u32,
     gives_up_absent: bool,
@@ -152,6 +154,7 @@ impl Operator {
                     self.guard.processes.extend(process.map(|process| (id, process)));
                     self.guard.limited.extend(reading.memory().filter(|it| it.has_maxmemory).map(|_| id));
                 }
+                self.guard.memory.extend(info.iter().filter_map(|it| Some((id, it.number("used_memory")?))));
                 if let Err(why) = &info {
                     self.guard.warn(format!(
                         "The server of {address} is not known ({why}), so the move was not guarded"
@@ -164,6 +167,11 @@ impl Operator {
             }
         }
         Ok(self.guard.covers(it))
+    }
+
+    /// Notes the master of a replica. After a failover no view shows whom that node has replaced.
+    pub(crate) fn note_replica(&mut self, replica: NodeId, master: NodeId) {
+        self.guard.followed.insert(replica, master);
     }
 
     /// Returns what the guards could not do, as sentences without their full stops.
