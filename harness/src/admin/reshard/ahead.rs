@@ -12,6 +12,9 @@ use super::Operator;
 use super::session::Session;
 use crate::admin::resp::{Connection, Value};
 
+/// The request that shows the epochs of a node.
+pub(super) const EPOCHS: [&str; 2] = ["CLUSTER", "INFO"];
+
 /// The requests of one connection whose replies no call has taken yet.
 #[derive(Debug, Default)]
 pub(super) struct Ahead {
@@ -43,6 +46,10 @@ impl Ahead {
         self.unread.iter().any(|sent| is_same(sent, words))
     }
 
+    pub(super) fn has(&self, words: &[&str]) -> bool {
+        self.awaits(words) || self.answered.iter().any(|(sent, _)| is_same(sent, words))
+    }
+
     /// Reads all outstanding replies.
     pub(super) fn read(&mut self, connection: &mut Connection, session: &mut Session) -> io::Result<()> {
         let replies = connection.read_all(self.forgotten + self.unread.len())?;
@@ -59,9 +66,14 @@ impl Ahead {
         Some(self.answered.remove(position).1)
     }
 
-    pub(super) fn forget(&mut self) {
+    /// Forgets all requests, except for the answered ones with these words.
+    pub(super) fn forget_but(&mut self, kept: &[&str]) {
         self.forgotten += std::mem::take(&mut self.unread).len();
-        self.answered.clear();
+        self.answered.retain(|(sent, _)| is_same(sent, kept));
+    }
+
+    pub(super) fn forget(&mut self) {
+        self.forget_but(&[]);
     }
 }
 
@@ -73,7 +85,14 @@ impl Operator {
 
     /// Keeps all later calls from taking a reply to an earlier request.
     pub(super) fn forget_ahead(&mut self) {
-        self.masters.values_mut().chain(self.guard.watched.values_mut()).for_each(|peer| peer.forget_ahead());
+        self.forget_ahead_but(&[]);
+    }
+
+    /// Like [`Self::forget_ahead`], and keeps the replies to one request.
+    pub(super) fn forget_ahead_but(&mut self, kept: &[&str]) {
+        self.guard.next_slot_asked = None;
+        let peers = self.masters.values_mut().chain(self.guard.watched.values_mut());
+        peers.for_each(|peer| peer.forget_ahead_but(kept));
     }
 }
 
@@ -96,7 +115,7 @@ mod tests {
         peer.ask_ahead(&[size.into()]);
         assert_eq!([peer.count(&["DEL", "key"])?, peer.count(&size)?], [5, 6]);
         peer.ask_ahead(&[size.into()]);
-        peer.forget_ahead();
+        peer.forget_ahead_but(&[]);
         assert_eq!(peer.count(&size)?, 8);
         Ok(())
     }

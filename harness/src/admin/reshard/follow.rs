@@ -5,6 +5,7 @@ use std::io;
 use slotproof_model::recipe::{Reaction, Refusal, SlotMove, Stage, Step, Wait};
 use slotproof_model::{NodeId, SLOTS, Slot, SlotSet};
 
+use super::ahead::EPOCHS;
 use super::confirm::{RETRY_PAUSE, Retries, lacks_replica};
 use super::peer::error_reply;
 use super::setslot::{outcome, words};
@@ -25,7 +26,9 @@ impl Operator {
         observer: Observer<'_>,
     ) -> io::Result<Vec<Move>> {
         let ended = self.follow_stages(group, keys, observer);
-        self.forget_ahead();
+        if ended.is_err() || !self.keep_only_next_slot() {
+            self.forget_ahead();
+        }
         ended
     }
 
@@ -37,12 +40,15 @@ impl Operator {
     ) -> io::Result<Vec<Move>> {
         let Some(first) = group.first().cloned() else { return Ok(group) };
         self.pace.turn_to(&first);
-        let recipe = self.recipe(&first)?.with_others(self.other_masters(&first));
+        let prepared = self.guard.prepared.take().filter(|(it, _)| *it == first);
+        let recipe = prepared.map_or_else(|| self.recipe(&first), |(_, recipe)| Ok(recipe))?.with_others(self.other_masters(&first));
         if group.len() > 1 && self.guard.has_replicas() {
             return Ok(group);
         }
         let (mut refusals, mut left, mut next_stage) = (Vec::new(), Vec::new(), None);
         let keys_before = *keys;
+        // A wait before the keys would leave their list outdated.
+        let lists_early = matches!(recipe.steps_of(&[Stage::Keys])[..], [Step::DeleteOldCopies { .. }, _]);
         for (stage, steps) in recipe.stages() {
             if next_stage.is_some_and(|next| next != stage) {
                 continue;
@@ -62,6 +68,10 @@ impl Operator {
             }
             if let ([it], true) = (&group[..], self.guard.covers(&first)) {
                 self.ask_ahead_of_stage(it, stage, &steps);
+                // The source answers in order, so it lists the keys when no new one can arise.
+                if stage == Stage::Migrating && lists_early {
+                    self.ask_ahead_of_keys(it);
+                }
             }
             for step in steps {
                 match (step, &group[..]) {
@@ -84,13 +94,18 @@ impl Operator {
                     }
                     _ => {
                         if let Some(refusal) = self.step(&group, &step, observer)? {
+                            self.forget_ahead();
                             next_stage = self.react(&group, recipe.reaction(stage, &refusals), observer)?;
                             refusals.push(refusal);
                         }
                     }
                 }
             }
-            self.forget_ahead();
+            match stage {
+                Stage::Migrating | Stage::NodeAtOthers => {}
+                Stage::Keys => self.forget_ahead_but(&EPOCHS),
+                _ => self.forget_ahead(),
+            }
             if stage == Stage::Keys {
                 group.iter().try_for_each(|it| self.account_for_broken(it))?;
             }
@@ -108,10 +123,12 @@ impl Operator {
     /// Sends the first requests of a guarded stage to all its nodes at the same time.
     fn ask_ahead_of_stage(&mut self, it: &Move, stage: Stage, steps: &[Step]) {
         match (stage, steps) {
-            // A wait between these steps would leave the replies outdated.
-            (Stage::Keys, [Step::DeleteOldCopies { .. }, _]) => self.ask_ahead_of_keys(it),
+            (Stage::Migrating, [_]) => self.send_ahead(it, steps),
             (Stage::NodeAtTarget, [Step::Wait(Wait::Epochs { from, to }), ..]) => {
-                [from, to].into_iter().for_each(|id| self.ask_ahead(id, &[vec!["CLUSTER", "INFO"]]));
+                for id in [from, to] {
+                    let master = self.masters.get_mut(id).filter(|it| !it.has_asked_ahead(&EPOCHS));
+                    master.into_iter().for_each(|it| it.ask_ahead(&[EPOCHS.into()]));
+                }
             }
             (Stage::NodeAtSource, [Step::Wait(Wait::KnowsOwner { by, owner }), ..]) => {
                 let view = [vec!["CLUSTER", "NODES"]];
@@ -120,13 +137,18 @@ impl Operator {
             }
             // The other masters learn the owner by gossip too, so their order does not matter.
             (Stage::NodeAtOthers, _) => {
-                for step in steps {
-                    if let Step::Send { at, command, .. } = step {
-                        self.ask_ahead(at, &[words(command, it.slot).iter().map(String::as_str).collect()]);
-                    }
-                }
+                self.send_ahead(it, steps);
+                self.ask_ahead_between_slots(it);
             }
             _ => {}
+        }
+    }
+
+    fn send_ahead(&mut self, it: &Move, steps: &[Step]) {
+        for step in steps {
+            if let Step::Send { at, command, .. } = step {
+                self.ask_ahead(at, &[words(command, it.slot).iter().map(String::as_str).collect()]);
+            }
         }
     }
 

@@ -37,7 +37,10 @@ impl Operator {
             done += usize::from(step == MoveStep::NodeAtOthers);
             observer(it, step)
         };
-        moved.stopped = or_stopped(self.move_groups(moves, &mut moved.keys, &mut counting))?.is_break();
+        let ended = self.move_groups(moves, &mut moved.keys, &mut counting);
+        self.guard.has_next_slot = false;
+        self.forget_ahead();
+        moved.stopped = or_stopped(ended)?.is_break();
         moved.slots = done;
         Ok(moved)
     }
@@ -53,6 +56,7 @@ impl Operator {
             // After a failover of Redis or Valkey, each open slot can lose writes.
             let (group, later) =
                 rest.split_at(if self.guard.has_replicas() { 1 } else { self.next_group(rest) });
+            self.guard.has_next_slot = later.first().is_some_and(|it| (it.from, it.to) == (first.from, first.to));
             stopped_if(self.move_group(group, keys, observer)?)?;
             rest = later;
         }

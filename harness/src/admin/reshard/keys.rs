@@ -8,6 +8,7 @@ use slotproof_model::NodeId;
 use slotproof_model::recipe::Settlement;
 use slotproof_model::recipe::broken::BrokenBatch;
 
+use super::ahead::EPOCHS;
 use super::compare::{Compared, compare};
 use super::confirm::{RETRY_PAUSE, Retries, TARGET_REPLIED, lacks_replica};
 use super::peer::{Peer, error_reply, short};
@@ -51,7 +52,8 @@ impl Operator {
         observer: Observer<'_>,
     ) -> io::Result<ControlFlow<()>> {
         let ended = self.in_each_database(it, |operator| operator.keys_of_database(it, keys, observer));
-        self.forget_ahead();
+        // Each MIGRATE forgets all replies, so these epochs were read after the last key has left.
+        self.forget_ahead_but(&EPOCHS);
         ended
     }
 

@@ -205,8 +205,13 @@ impl Peer {
         }
     }
 
-    pub(super) fn forget_ahead(&mut self) {
-        self.ahead.forget();
+    /// Whether the next call with these words takes a reply that was asked ahead.
+    pub(super) fn has_asked_ahead(&self, words: &[&str]) -> bool {
+        self.ahead.has(words)
+    }
+
+    pub(super) fn forget_ahead_but(&mut self, kept: &[&str]) {
+        self.ahead.forget_but(kept);
     }
 
     /// Reads the replies that are outstanding, and returns the one to this request if it was sent ahead.

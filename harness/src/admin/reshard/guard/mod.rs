@@ -17,7 +17,7 @@ mod tracking;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use slotproof_model::recipe::SlotMove;
 use slotproof_model::recipe::broken::BrokenBatch;
@@ -58,6 +58,11 @@ pub(super) struct Guard {
     pub(super) watched: BTreeMap<NodeId, Peer>,
     /// The last move, if the barrier after it has not been passed.
     unsettled: Option<Move>,
+    /// Whether a further slot moves between the same masters, and when its checks were sent ahead.
+    pub(super) has_next_slot: bool,
+    pub(super) next_slot_asked: Option<Instant>,
+    /// The slot that is about to open, with its recipe, if no wait has outdated that.
+    pub(super) prepared: Option<(Move, SlotMove)>,
     source: old_copies::Source,
     pub(super) departed: tracking::Departed,
     /// The slot whose keys the replicas of its former owner may still have.
@@ -226,18 +231,25 @@ impl Operator {
     fn prepare_once(&mut self, it: &Move, observer: Observer<'_>) -> io::Result<()> {
         let goes_on =
             self.guard.unsettled.as_ref().is_some_and(|last| (last.from, last.to) == (it.from, it.to));
-        if goes_on {
-            self.refuse_restarted(&[it.from, it.to])?;
-            self.ask_ahead_of_wait(it.from, 0);
-            self.ask_ahead_of_wait(it.to, 1);
+        if !goes_on {
+            self.forget_ahead();
+        } else if !self.keep_only_next_slot() {
+            self.ask_ahead_of_slot(it);
+            self.guard.next_slot_asked = Some(Instant::now());
         }
         let ended = self.wait_before_slot(it, goes_on, observer);
+        if ended.is_err() || !self.keep_only_next_slot() {
+            self.guard.prepared = None;
+        }
         self.forget_ahead();
         ended
     }
 
     /// `goes_on` says that the last slot has moved between the same masters.
     fn wait_before_slot(&mut self, it: &Move, goes_on: bool, observer: Observer<'_>) -> io::Result<()> {
+        if goes_on {
+            self.refuse_restarted(&[it.from, it.to])?;
+        }
         let recipe = self.recipe(it)?;
         let Some(barrier) = recipe.barrier() else { return self.conclude(observer) };
         if !goes_on {
@@ -250,7 +262,9 @@ impl Operator {
         }
         self.guard.unsettled = Some(it.clone());
         self.refuse_unreadable_keys(it)?;
-        recipe.preparation().into_iter().try_for_each(|wait| self.wait(it, wait, observer))
+        recipe.preparation().into_iter().try_for_each(|wait| self.wait(it, wait, observer))?;
+        self.guard.prepared = Some((it.clone(), recipe));
+        Ok(())
     }
 
     /// Passes the barrier after the last guarded move.

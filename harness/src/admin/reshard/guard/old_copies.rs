@@ -80,10 +80,12 @@ impl Operator {
             return Ok(());
         };
         let waited = (!has_failed).then(|| {
+            if !self.keep_only_next_slot() {
             self.ask_ahead_of_wait(source, 0);
+            }
             self.wait_for_all_replicas(source, it, observer)
         });
-        self.forget_ahead();
+        self.keep_only_next_slot();
         if let (Some(Ok(())), Some(note), false) =
             (&waited, &mut self.guard.departure, self.replaced.contains_key(&source))
         {
