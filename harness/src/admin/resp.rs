@@ -142,7 +142,12 @@ impl Connection {
     }
 
     /// Lets `has_vanished` end a wait before the time limit.
-    pub(crate) fn look_out(&mut self, address: String, has_vanished: HasVanished, patience: Duration) -> io::Result<()> {
+    pub(crate) fn look_out(
+        &mut self,
+        address: String,
+        has_vanished: HasVanished,
+        patience: Duration,
+    ) -> io::Result<()> {
         self.stream.get_mut().lookout = Some((address, has_vanished));
         self.set_patience(patience)
     }

@@ -5,7 +5,9 @@ use super::*;
 /// Makes the target a cache with this number of free bytes.
 fn leave_free(cluster: &Cluster, bytes: u64) -> io::Result<()> {
     let used: u64 = field(&cluster.nodes[1], "used_memory")?.parse().map_err(io::Error::other)?;
-    cluster.nodes[1].ask(&format!("CONFIG SET maxmemory-policy allkeys-lru maxmemory {}", used + bytes)).map(drop)
+    cluster.nodes[1]
+        .ask(&format!("CONFIG SET maxmemory-policy allkeys-lru maxmemory {}", used + bytes))
+        .map(drop)
 }
 
 #[test]

@@ -26,7 +26,10 @@ fn the_dumps_of_a_target_and_of_its_replica_have_the_moved_keys() -> io::Result<
             reshard(&cluster, &slot.to_string(), method, "--no-plan")?.success()?;
             for node in [1, 3] {
                 let file = fs::read(dump(&cluster.nodes[node])?)?;
-                assert!(String::from_utf8_lossy(&file).contains(&format!("moved-{method}")), "{program:?} {method}");
+                assert!(
+                    String::from_utf8_lossy(&file).contains(&format!("moved-{method}")),
+                    "{program:?} {method}"
+                );
             }
         }
     }

@@ -45,7 +45,9 @@ fn stopped_move(cluster: &Cluster, meanwhile: impl FnOnce() -> io::Result<()>) -
     let access = Access { patience: Duration::from_secs(86_400), ..Access::default() };
     let (sender, result) = mpsc::channel();
     thread::scope(|scope| {
-        scope.spawn(|| sender.send(move_slots(&mut Stopping(Some(source)), &to, &access, (&[0], &to), &options)));
+        scope.spawn(|| {
+            sender.send(move_slots(&mut Stopping(Some(source)), &to, &access, (&[0], &to), &options))
+        });
         let ended = meanwhile().and_then(|()| result.recv_timeout(LIMIT).map_err(io::Error::other));
         source.resume().and(ended)
     })
@@ -76,12 +78,14 @@ fn a_stopped_source_without_a_replica_ends_the_move() -> io::Result<()> {
 fn a_source_that_may_be_busy_with_a_large_key_is_awaited() -> io::Result<()> {
     let cluster = cluster(&valkey(), &[], &[TIMEOUT, ["--cluster-require-full-coverage", "no"]].concat())?;
     cluster.nodes[0].ask("SETRANGE {b} 100000000 x")?;
-    let silent_since = |view: String| view.lines().find(|it| it.contains("fail"))?.split(' ').nth(4)?.parse::<u64>().ok();
+    let silent_since =
+        |view: String| view.lines().find(|it| it.contains("fail"))?.split(' ').nth(4)?.parse::<u64>().ok();
     stopped_move(&cluster, || {
         // A source with small keys is given up after 21 s.
         for silence_ms in [13_000, 26_000] {
             wait_for("the source has been silent for long", || {
-                let now_us: u64 = field(&cluster.nodes[2], "server_time_usec")?.parse().map_err(io::Error::other)?;
+                let now_us: u64 =
+                    field(&cluster.nodes[2], "server_time_usec")?.parse().map_err(io::Error::other)?;
                 let since_ms = cluster.nodes[2].ask("CLUSTER NODES")?.text().and_then(silent_since);
                 Ok(since_ms.is_some_and(|since_ms| now_us / 1000 > since_ms + silence_ms))
             })?;

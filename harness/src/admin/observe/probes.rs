@@ -29,15 +29,23 @@ fn probe(name: &str) -> Vec<&str> {
 pub(crate) fn refused<'a>(peer: &mut Peer, names: &[&'a str]) -> io::Result<Vec<(&'a str, Value)>> {
     let replies = peer.call_all(&Vec::from_iter(names.iter().map(|name| probe(name))))?;
     // The user may lack the key of a probe, and still have all keys that exist.
-    let is_denied = |reply: &Value| matches!(reply, Value::Error(e) if e.contains("NOPERM") && !e.contains("to access"));
-    Ok(names.iter().copied().zip(replies).filter(|(_, reply)| reply.is_unknown() || is_denied(reply)).collect())
+    let is_denied =
+        |reply: &Value| matches!(reply, Value::Error(e) if e.contains("NOPERM") && !e.contains("to access"));
+    Ok(names
+        .iter()
+        .copied()
+        .zip(replies)
+        .filter(|(_, reply)| reply.is_unknown() || is_denied(reply))
+        .collect())
 }
 
 /// Whether the node says that it has these commands and allows them. Unlike [`refused`], this counts
 /// no error at the node, and does not wait for the end of a pause.
 pub(crate) fn are_granted(peer: &mut Peer, user: &str, names: &[&str]) -> io::Result<bool> {
-    let requests = Vec::from_iter(names.iter().map(|name| [vec!["ACL", "DRYRUN", user], probe(name)].concat()));
-    let is_allowed = !peer.call_all(&requests)?.iter().any(|it| matches!(it, Value::Error(_) | Value::Bulk(_)));
+    let requests =
+        Vec::from_iter(names.iter().map(|name| [vec!["ACL", "DRYRUN", user], probe(name)].concat()));
+    let is_allowed =
+        !peer.call_all(&requests)?.iter().any(|it| matches!(it, Value::Error(_) | Value::Bulk(_)));
     Ok(is_allowed && absent(peer, names)?.is_empty())
 }
 

@@ -44,5 +44,7 @@ fn still_holds(plan: &[Move], then: &Survey, now: &Survey) -> bool {
     let nodes = then.shards_of(&masters);
     nodes.keys().all(has_role)
         && now.masters().all(|it| it.migrating.is_empty() && it.importing.is_empty())
-        && plan.iter().all(|it| now.member(&it.from).is_none_or(|from| from.slots.contains(Slot::new(it.slot))))
+        && plan
+            .iter()
+            .all(|it| now.member(&it.from).is_none_or(|from| from.slots.contains(Slot::new(it.slot))))
 }

@@ -84,7 +84,9 @@ pub(super) fn remove(
     let consent = locked_out::consent(survey, id, consent);
     let steps = removable(survey, id, consent)?;
     if consent == Consent::Older {
-        console.say(format_args!("[WARNING] {address} cannot log in at its master. Its outdated copy is deleted."));
+        console.say(format_args!(
+            "[WARNING] {address} cannot log in at its master. Its outdated copy is deleted."
+        ));
         // Its first sighting would be reported as a last copy that is in danger.
         run.before.remove(&id);
     }

@@ -243,7 +243,7 @@ fn plan_and_choose(
     if !options.moves.yes {
         run.release();
     }
-    let choice =     planner::choose(console, survey, plan, &options.moves, terms)?;
+    let choice = planner::choose(console, survey, plan, &options.moves, terms)?;
     Needs::of_moves(survey, plan, choice.atomic).require(survey).map(|()| choice)
 }
 

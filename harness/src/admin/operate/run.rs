@@ -74,7 +74,8 @@ impl Run {
     /// Like [`Self::begin`], for each node of the cluster. Such a run can move keys, with long time
     /// limits. So it also looks out for nodes that vanish.
     pub(crate) fn begin_with_all(&mut self, console: &mut dyn Console, survey: &Survey) -> io::Result<()> {
-        let nodes = survey.members.iter().map(|it| (it.address(), [it.id, it.role().master.unwrap_or(it.id)]));
+        let nodes =
+            survey.members.iter().map(|it| (it.address(), [it.id, it.role().master.unwrap_or(it.id)]));
         self.lookout = Some(Lookout::start(nodes.collect(), &survey.access));
         self.begin(console, survey, &survey.addresses())
     }

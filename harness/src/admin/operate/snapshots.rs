@@ -122,7 +122,9 @@ impl Snapshot {
             Some([_, after]) if saved_s > after => return Ok(true),
             Some(_) if now.is_saving() => return Ok(false),
             // A snapshot that was cancelled leaves the status as it was.
-            Some([before, _]) if saved_s >= before && now.says("rdb_last_bgsave_status", "ok") => return Ok(true),
+            Some([before, _]) if saved_s >= before && now.says("rdb_last_bgsave_status", "ok") => {
+                return Ok(true);
+            }
             Some(_) => "BGSAVE has failed, and its log says why".into(),
             None => match self.peer.call(&["BGSAVE"]) {
                 Ok(Value::Status(_)) => {
@@ -130,7 +132,9 @@ impl Snapshot {
                     self.begun_s = Some([clock_s(&now).unwrap_or(0), after.unwrap_or(u64::MAX)]);
                     return Ok(false);
                 }
-                Ok(reply) if reply.is_denied() || reply.is_unknown() => return Err(unsupported(refusal(&reply))),
+                Ok(reply) if reply.is_denied() || reply.is_unknown() => {
+                    return Err(unsupported(refusal(&reply)));
+                }
                 Ok(_) if now.is_saving() || now.says("module_fork_in_progress", "1") => return Ok(false),
                 Ok(reply) => format!("BGSAVE: {}", refusal(&reply)),
                 Err(e) => e.to_string(),

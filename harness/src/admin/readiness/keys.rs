@@ -127,7 +127,9 @@ impl Keys {
         if !is_whole && budget.scans && matches!(source.call(&["SCAN", "0"])?, Value::Array(_)) {
             counts.retain(|(slot, _)| !crowded.contains(slot));
             let mut cursor = None;
-            while budget.allows(self) && let Some(mut names) = source.scan(&mut cursor)? {
+            while budget.allows(self)
+                && let Some(mut names) = source.scan(&mut cursor)?
+            {
                 names.retain(|name| crowded.contains(&key_slot(name).into()));
                 self.measure(source, is_slotproof, names)?;
             }
@@ -154,7 +156,8 @@ impl Keys {
     }
 
     fn measure(&mut self, source: &mut Peer, is_slotproof: bool, names: Vec<Vec<u8>>) -> io::Result<()> {
-        let sizes = if is_slotproof { source.sizes_by_length(&names)? } else { source.sizes_by_usage(&names)? };
+        let sizes =
+            if is_slotproof { source.sizes_by_length(&names)? } else { source.sizes_by_usage(&names)? };
         names.into_iter().zip(sizes).for_each(|(name, size)| self.add(name, size));
         Ok(())
     }

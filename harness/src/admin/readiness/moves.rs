@@ -101,7 +101,10 @@ pub(crate) fn of_moves(
     let bytes = transfers.iter().try_fold(0u64, |sum, it| Some(sum.saturating_add(it.keys.bytes()?)));
     let large_keys = LargeKeys::default();
     large_keys.lock().extend(transfers.into_iter().flat_map(|it| it.keys.large).map(|(_, key)| key));
-    Ok((check.answer, Checked { targets_were_empty: true, large_keys, is_sample: listed < all, keys: all, bytes }))
+    Ok((
+        check.answer,
+        Checked { targets_were_empty: true, large_keys, is_sample: listed < all, keys: all, bytes },
+    ))
 }
 
 /// Checks a source and a target directly before slots move. Also returns the memory of the
@@ -109,7 +112,10 @@ pub(crate) fn of_moves(
 ///
 /// # Errors
 /// When a node stops answering during the check.
-pub(crate) fn of_next_move(survey: &mut Survey, next: NextMove<'_>) -> io::Result<(Readiness, Filling, usize)> {
+pub(crate) fn of_next_move(
+    survey: &mut Survey,
+    next: NextMove<'_>,
+) -> io::Result<(Readiness, Filling, usize)> {
     let NextMove { pair, slots, is_first, .. } = next;
     let mut cleared = 0;
     let nodes = Nodes::of_shards(survey, pair);
@@ -184,7 +190,8 @@ impl Check<'_> {
             sum <= NEXT_KEYS
         });
         let slots = &slots[..fitting.count().max(1).min(slots.len())];
-        let transfer = self.transfer(pair, slots, &mut Budget::new(1, if has_room { THOROUGH } else { ALL }))?;
+        let transfer =
+            self.transfer(pair, slots, &mut Budget::new(1, if has_room { THOROUGH } else { ALL }))?;
         if let Some(large_keys) = next.large_keys {
             self.keys_are_small(&transfer);
             *large_keys.lock() = transfer.keys.large.iter().map(|(_, key)| key.clone()).collect();

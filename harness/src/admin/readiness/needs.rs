@@ -91,7 +91,9 @@ impl Needs {
             if has_keys {
                 needs.sends(from, &["migrate"]);
                 needs.sends(to, &["select", "restore-asking"]);
-                nodes.replicas_of(from).for_each(|it| needs.streamed.entry(it.id).or_default().extend(["del"]));
+                nodes
+                    .replicas_of(from)
+                    .for_each(|it| needs.streamed.entry(it.id).or_default().extend(["del"]));
             }
             if source.reading.version().and(target.reading.version()).is_none() {
                 let waits = |id: &NodeId| survey.replicas_of(id) > 0 && (has_keys || *id == to);
@@ -138,7 +140,8 @@ impl Needs {
         for node in &mut survey.members {
             let (at, peer) = (node.address(), &mut node.peer);
             let streamed = Vec::from_iter(self.streamed.get(&node.id).into_iter().flatten().copied());
-            obstacles.extend(probes::absent(peer, &streamed).into_iter().flatten().map(|name| lacks(&at, name)));
+            obstacles
+                .extend(probes::absent(peer, &streamed).into_iter().flatten().map(|name| lacks(&at, name)));
             let Some(names) = self.sent.get(&node.id) else { continue };
             if probes::are_granted(peer, &user, names).unwrap_or(true) {
                 continue;

@@ -41,7 +41,9 @@ impl Operator {
         let Some(first) = group.first().cloned() else { return Ok(group) };
         self.pace.turn_to(&first);
         let prepared = self.guard.prepared.take().filter(|(it, _)| *it == first);
-        let recipe = prepared.map_or_else(|| self.recipe(&first), |(_, recipe)| Ok(recipe))?.with_others(self.other_masters(&first));
+        let recipe = prepared
+            .map_or_else(|| self.recipe(&first), |(_, recipe)| Ok(recipe))?
+            .with_others(self.other_masters(&first));
         if group.len() > 1 && self.guard.has_replicas() {
             return Ok(group);
         }

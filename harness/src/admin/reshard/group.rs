@@ -56,7 +56,8 @@ impl Operator {
             // After a failover of Redis or Valkey, each open slot can lose writes.
             let (group, later) =
                 rest.split_at(if self.guard.has_replicas() { 1 } else { self.next_group(rest) });
-            self.guard.has_next_slot = later.first().is_some_and(|it| (it.from, it.to) == (first.from, first.to));
+            self.guard.has_next_slot =
+                later.first().is_some_and(|it| (it.from, it.to) == (first.from, first.to));
             stopped_if(self.move_group(group, keys, observer)?)?;
             rest = later;
         }

@@ -75,7 +75,8 @@ impl Lookout {
             return None;
         };
         let node = view.iter().find(|it| it.id == id && it.flags.any(Flags::PFAIL.with(Flags::FAIL)))?;
-        let leads = |it: &SavedNode| !it.slots.is_empty() && self.nodes.values().any(|ids| *ids == [it.id, shard]);
+        let leads =
+            |it: &SavedNode| !it.slots.is_empty() && self.nodes.values().any(|ids| *ids == [it.id, shard]);
         // Nothing that a replaced master still does counts, however busy it is.
         let is_replaced = node.master.is_none() && node.slots.is_empty() && view.iter().any(leads);
         let mut state = lock(&self.state);

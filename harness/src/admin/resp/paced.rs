@@ -46,7 +46,10 @@ impl Paced {
     }
 
     /// Repeats a read or a write until the time limit, unless the server has vanished.
-    fn patiently(&mut self, mut step: impl FnMut(&mut BlockingConnection) -> io::Result<usize>) -> io::Result<usize> {
+    fn patiently(
+        &mut self,
+        mut step: impl FnMut(&mut BlockingConnection) -> io::Result<usize>,
+    ) -> io::Result<usize> {
         let Some((address, has_vanished)) = &self.lookout else { return step(&mut self.connection) };
         let begun = Instant::now();
         loop {

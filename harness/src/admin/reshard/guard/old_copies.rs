@@ -81,7 +81,7 @@ impl Operator {
         };
         let waited = (!has_failed).then(|| {
             if !self.keep_only_next_slot() {
-            self.ask_ahead_of_wait(source, 0);
+                self.ask_ahead_of_wait(source, 0);
             }
             self.wait_for_all_replicas(source, it, observer)
         });
