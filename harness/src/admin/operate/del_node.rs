@@ -84,11 +84,9 @@ pub(super) fn remove(
     let consent = locked_out::consent(survey, id, consent);
     let steps = removable(survey, id, consent)?;
     if consent == Consent::Older {
-        console.say(format_args!(
-            "[WARNING] {address} cannot log in at its master. Its outdated copy is deleted."
-        ));
+        console.warn(format_args!("{address} cannot log in at its master. Its outdated copy is deleted."));
         // Its first sighting would be reported as a last copy that is in danger.
-        run.before.remove(&id);
+        run.before.entry(id).and_modify(|it| it.holding.keys = Some(0));
     }
     jobs::none_at(console, survey, id)?;
     readiness::Needs::of_steps(&steps).require(survey)?;

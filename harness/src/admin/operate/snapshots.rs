@@ -57,7 +57,7 @@ impl Run {
             );
             // The users of earlier releases lack the permissions, and their moves must keep working.
             match master.is_some() || e.kind() == io::ErrorKind::Unsupported {
-                true => console.say(format_args!("[WARNING] {text}.")),
+                true => console.warn(format_args!("{text}.")),
                 false => failures.push(text),
             }
         };
