@@ -13,7 +13,7 @@ use super::atomic::Migration;
 use super::gate::Gate;
 use super::kept::{read_back, with_doubts};
 use super::tally::Tally;
-use super::{MigrationOptions, Run, change, found_jobs};
+use super::{MigrationOptions, Run, answered, change, found_jobs};
 use crate::admin::manager::choose::{self, all_sources, master, number, taken, unknown};
 use crate::admin::manager::health::report;
 use crate::admin::manager::shell::quote;
@@ -23,14 +23,15 @@ use crate::admin::manager::{
 };
 use crate::admin::observe::Reading;
 use crate::admin::planner::{self, Choice, MoveTerms, Strategy};
+use crate::admin::readiness::Needs;
 use crate::admin::reshard::{Access, Checked, Move, MoveStep, Operator, has_saved_journals};
 use crate::text::list;
 
 /// The greatest number of pairs of masters that a short answer names.
 const MAX_LISTED_PAIRS: usize = 3;
-/// A guarded move can have one slot in each group. Readiness is asked again after this number of slots and
-/// batches, because the move waits for the replicas by itself.
-const STEPS_BETWEEN_CHECKS: usize = 64;
+/// A guarded move can have one slot in each group. Readiness is asked again after the slots that it has
+/// cleared or this number of batches, because the move waits for the replicas by itself.
+const BATCHES_BETWEEN_CHECKS: usize = 64;
 
 /// `reshard`: moves slots to a node. Asks for missing parts of `wanted`. They move in the way of
 /// [`Strategy::Auto`].
@@ -60,6 +61,9 @@ pub fn reshard_with(
 ) -> io::Result<()> {
     change(console, |console, run| {
         let mut survey = put_in_order(console, run, entry, access, options, "resharding")?;
+        if wanted.slots.is_none() || wanted.to.is_none() || wanted.from.is_none() {
+            run.release();
+        }
         let slots = match wanted.slots {
             Some(n) => n,
             None => ask_number(console)?,
@@ -114,6 +118,8 @@ pub fn move_slots(
         let plan = choose::gathered(&survey, &slots, to);
         let (name, count) = (survey.called(&to), counted(plan.len(), "slot"));
         if plan.is_empty() {
+            // An interrupted run may have ended before the snapshot.
+            run.receivers.push(to);
             return Ok(format!("{name} owns the {} already.", jobs::shown(&slots)));
         }
         console.detail(format_args!("\nReady to move {count} to {name}."));
@@ -146,7 +152,7 @@ fn propose(
             first.to
         ));
     }
-    make(console, survey, options, plan, choice)
+    make(console, run, survey, options, plan, choice)
 }
 
 /// `rebalance`: moves slots so that each master has its share.
@@ -200,7 +206,7 @@ pub fn rebalance_with(
         let plan = shares.moves();
         show_ranges(console, &survey, &plan);
         let choice = plan_and_choose(console, run, &mut survey, &plan, options)?;
-        make(console, &mut survey, options, &plan, choice)
+        make(console, run, &mut survey, options, &plan, choice)
     })
 }
 
@@ -225,6 +231,7 @@ fn plan_and_choose(
     plan: &[Move],
     options: &MigrationOptions,
 ) -> io::Result<Choice> {
+    answered::resume(console, run, survey, plan, &gate(survey, options))?;
     run.narrow_to(console, survey, &Vec::from_iter(plan.iter().flat_map(|it| [it.from, it.to])))?;
     for to in BTreeSet::from_iter(plan.iter().map(|it| it.to)) {
         run.require(Goal::Owns(to, set_of(plan.iter().filter(|it| it.to == to).map(|it| it.slot))));
@@ -233,7 +240,11 @@ fn plan_and_choose(
     gate(survey, options).before_plan(console, survey, plan, may_be_atomic)?;
     survey.require_databases(plan)?;
     let terms = MoveTerms { strategy: options.possible(console, survey, plan)?, ..options.terms()? };
-    planner::choose(console, survey, plan, &options.moves, terms)
+    if !options.moves.yes {
+        run.release();
+    }
+    let choice = planner::choose(console, survey, plan, &options.moves, terms)?;
+    Needs::of_moves(survey, plan, choice.atomic).require(survey).map(|()| choice)
 }
 
 fn gate(survey: &Survey, options: &MigrationOptions) -> Gate {
@@ -243,12 +254,14 @@ fn gate(survey: &Survey, options: &MigrationOptions) -> Gate {
 /// Makes the moves in the chosen way.
 fn make(
     console: &mut dyn Console,
+    run: &mut Run,
     survey: &mut Survey,
     options: &MigrationOptions,
     plan: &[Move],
     Choice { atomic, checked }: Choice,
 ) -> io::Result<String> {
     // The plan and the questions have taken time.
+    answered::resume(console, run, survey, plan, &gate(survey, options))?;
     jobs::none_under_way(survey)?;
     let gate = gate(survey, options);
     let masters = BTreeSet::from_iter(plan.iter().flat_map(|it| [it.from, it.to]));
@@ -313,6 +326,7 @@ fn put_in_order(
         if !accepted(console, how.yes, question)? {
             return Err(failed("the open slots were not finished: nothing was done"));
         }
+        run.receivers.extend(unfinished.iter().map(|it| it.to));
         move_keys(
             console,
             &survey,
@@ -390,6 +404,7 @@ fn move_keys(
     checked: Checked,
     mut gate: Gate,
 ) -> io::Result<()> {
+    gate.complete(&checked);
     gate.before_keys(console, plan)?;
     let mut operator = operator(survey, &options.moves)?;
     operator.checked = checked;
@@ -406,16 +421,19 @@ fn move_keys(
         if step == MoveStep::Waiting && !begun.contains_key(&it.slot) {
             return if console.stopped() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) };
         }
-        unchecked += usize::from(is_done || is_batch);
+        unchecked += usize::from(is_batch);
         let told = begun.entry(it.slot).or_insert_with(Told::nothing);
         let next = told.hear(console, survey, it, (done, plan.len()), step);
         if is_done {
             begun.remove(&it.slot);
             done += 1;
+            gate.cleared = gate.cleared.saturating_sub(1);
         }
         if ready.is_ok() && next.is_continue() {
             let goes_on = plan.get(done).is_some_and(|next| (next.from, next.to) == (it.from, it.to));
-            let is_due = !is_guarded || !goes_on || unchecked >= STEPS_BETWEEN_CHECKS;
+            let has_replicas = survey.replicas_of(&it.from) + survey.replicas_of(&it.to) > 0;
+            let is_cleared = is_guarded && has_replicas && goes_on && gate.cleared > 0;
+            let is_due = !is_cleared || unchecked >= BATCHES_BETWEEN_CHECKS;
             if is_batch {
                 ready = gate.after_batch();
             } else if is_done && begun.is_empty() && is_due {
@@ -475,6 +493,9 @@ fn after_failure(survey: &Survey, now: Option<Survey>, plan: &[Move], done: usiz
 /// Returns an operator that moves slots with these options.
 pub(super) fn operator(survey: &Survey, how: &MoveOptions) -> io::Result<Operator> {
     let mut operator = survey.operator()?;
+    for role in survey.roles() {
+        role.master.into_iter().for_each(|master| operator.note_replica(role.id, master));
+    }
     operator.batch = how.pipeline;
     operator.migrate_timeout_ms = how.timeout_ms;
     operator.replace = how.replace;

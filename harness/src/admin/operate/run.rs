@@ -1,26 +1,37 @@
 //! The one way in which a command that changes a cluster begins: it claims the shards, and notes the
 //! history of each node.
 
+use std::collections::BTreeMap;
 use std::io;
+use std::sync::Arc;
 
 use slotproof_model::NodeId;
 use slotproof_model::recipe::outcome::{Goal, Intent};
 use slotproof_model::recipe::sighting::Sightings;
 
 use super::claim::Claim;
+use crate::admin::manager::placement::Seat;
 use crate::admin::manager::sightings::{self, Addresses};
 use crate::admin::manager::{Console, Survey, copies, failed};
-use crate::admin::reshard::Access;
+use crate::admin::reshard::{Access, Lookout};
 
 /// One run of a command. [`change`](super::change) makes it, and judges it in the end.
 #[derive(Default)]
 pub(crate) struct Run {
     pub(super) access: Access,
     claim: Claim,
+    is_released: bool,
+    lookout: Option<Arc<Lookout>>,
     pub(super) addresses: Addresses,
     /// What each node said when this run first asked it.
     pub(super) before: Sightings,
     pub(super) intent: Intent,
+    /// The members as the surveys of this run have shown them.
+    pub(super) seats: BTreeMap<NodeId, Seat>,
+    /// Whether the command has printed the findings of an audit.
+    pub(super) is_audited: bool,
+    /// Masters that have got keys, as far as their slots and the goals do not show that.
+    pub(crate) receivers: Vec<NodeId>,
 }
 
 impl Run {
@@ -36,6 +47,7 @@ impl Run {
         claimed: &Addresses,
     ) -> io::Result<()> {
         self.access = survey.access.clone();
+        self.seats.extend(survey.members.iter().map(|it| (it.id, it.seat())));
         let mut new = survey.addresses();
         new.extend(claimed.clone());
         self.addresses.extend(new.clone());
@@ -59,8 +71,12 @@ impl Run {
         Ok(())
     }
 
-    /// Like [`Self::begin`], for each node of the cluster.
+    /// Like [`Self::begin`], for each node of the cluster. Such a run can move keys, with long time
+    /// limits. So it also looks out for nodes that vanish.
     pub(crate) fn begin_with_all(&mut self, console: &mut dyn Console, survey: &Survey) -> io::Result<()> {
+        let nodes =
+            survey.members.iter().map(|it| (it.address(), [it.id, it.role().master.unwrap_or(it.id)]));
+        self.lookout = Some(Lookout::start(nodes.collect(), &survey.access));
         self.begin(console, survey, &survey.addresses())
     }
 
@@ -79,6 +95,29 @@ impl Run {
         copies::none_ahead(survey, &self.before, |id| shards.contains_key(id))?;
         self.warn_of_last_copies(console, survey);
         Ok(())
+    }
+
+    /// Gives the claim up before a question. Its answer may take hours, in which other runs can work.
+    pub(super) fn release(&mut self) {
+        (self.claim, self.is_released) = (Claim::default(), true);
+    }
+
+    /// Takes a released claim again, and returns what `look` sees then. It first claims all nodes,
+    /// because targets that take slots at the same time can choose the same epoch.
+    pub(super) fn reclaim(
+        &mut self,
+        console: &mut dyn Console,
+        look: impl Fn() -> io::Result<Survey>,
+    ) -> io::Result<Option<Survey>> {
+        if !std::mem::take(&mut self.is_released) {
+            return Ok(None);
+        }
+        let mut nodes = look()?.addresses();
+        self.claim.extend(console, &nodes, &self.access)?;
+        let now = look()?;
+        nodes.retain(|id, _| self.intent.nodes.contains(id));
+        self.claim.retain(&nodes);
+        Ok(Some(now))
     }
 
     /// Names a replica that is about to lose the last copy of its keys, whatever this run does.

@@ -8,11 +8,12 @@ use slotproof_model::NodeId;
 use slotproof_model::recipe::Settlement;
 use slotproof_model::recipe::broken::BrokenBatch;
 
+use super::ahead::EPOCHS;
 use super::compare::{Compared, compare};
 use super::confirm::{RETRY_PAUSE, Retries, TARGET_REPLIED, lacks_replica};
 use super::peer::{Peer, error_reply, short};
 use super::waits::pause;
-use super::{Move, MoveStep, Observer, Operator, Route};
+use super::{Lookout, Move, MoveStep, Observer, Operator, Route};
 use crate::admin::resp::Value;
 
 /// How often a MIGRATE is repeated after IOERR, or after the target had copies of keys.
@@ -51,7 +52,8 @@ impl Operator {
         observer: Observer<'_>,
     ) -> io::Result<ControlFlow<()>> {
         let ended = self.in_each_database(it, |operator| operator.keys_of_database(it, keys, observer));
-        self.forget_ahead();
+        // Each MIGRATE forgets all replies, so these epochs were read after the last key has left.
+        self.forget_ahead_but(&EPOCHS);
         ended
     }
 
@@ -124,7 +126,8 @@ impl Operator {
     /// Splits keys into parts for one MIGRATE each. A large key moves alone, and so does a key of a
     /// [`BrokenBatch`].
     fn parts<'a>(&self, it: &Move, keys: &'a [Vec<u8>]) -> Vec<&'a [Vec<u8>]> {
-        let is_alone = |key: &Vec<u8>| self.checked.large_keys.contains(key) || self.guard.is_broken(it, key);
+        let large = self.checked.large_keys.lock();
+        let is_alone = |key: &Vec<u8>| large.contains(key) || self.guard.is_broken(it, key);
         keys.chunk_by(|a, b| !is_alone(a) && !is_alone(b)).collect()
     }
 
@@ -265,6 +268,7 @@ impl Operator {
         self.refuse_restarted(&[it.from, it.to])?;
         self.guard.note_batch(it);
         let before = self.source_before(it)?;
+        Lookout::expect_work(self.master(&it.from)?.address(), self.large_bytes(it, keys));
         let (option, begun) = (replace.then_some("REPLACE"), Instant::now());
         let reply = match self.guard.is_recording {
             true => self.migrate_with_journal(it, (&route, option), keys, observer),
@@ -294,6 +298,13 @@ impl Operator {
                 Ok(Err(reply))
             }
         }
+    }
+
+    /// Returns 0 for keys that were measured and are small. Others take at most the memory of the source.
+    fn large_bytes(&self, it: &Move, keys: &[Vec<u8>]) -> u64 {
+        let large = self.checked.large_keys.lock();
+        let are_small = self.checked.bytes.is_some() && !keys.iter().any(|key| large.contains(key));
+        if are_small { 0 } else { self.guard.memory.get(&it.from).copied().unwrap_or(u64::MAX) }
     }
 
     /// Adapts the batch to a MIGRATE. One that has not reached its target shows nothing about that.

@@ -15,8 +15,9 @@ use slotproof_model::nodes_conf::{self, Loaded};
 use slotproof_model::{Slot, SlotSet, key_slot};
 
 use super::ahead::Ahead;
+use super::lookout::Lookout;
 use super::session::{Session, is_repeatable};
-use crate::admin::resp::{Connection, Tls, Value, info_field};
+use crate::admin::resp::{Connection, SILENCE, Tls, Value, info_field};
 
 /// The number of requests that are sent before their replies are read.
 const BATCH: usize = 512;
@@ -204,8 +205,13 @@ impl Peer {
         }
     }
 
-    pub(super) fn forget_ahead(&mut self) {
-        self.ahead.forget();
+    /// Whether the next call with these words takes a reply that was asked ahead.
+    pub(super) fn has_asked_ahead(&self, words: &[&str]) -> bool {
+        self.ahead.has(words)
+    }
+
+    pub(super) fn forget_ahead_but(&mut self, kept: &[&str]) {
+        self.ahead.forget_but(kept);
     }
 
     /// Reads the replies that are outstanding, and returns the one to this request if it was sent ahead.
@@ -615,6 +621,9 @@ impl Peer {
         let mut connection =
             Connection::open_with(&target, self.access.patience, Tls::for_process().as_ref())
                 .map_err(|e| io::Error::new(e.kind(), format!("{address}: cannot connect: {e}")))?;
+        if self.access.patience > SILENCE && Lookout::of(&address).is_some() {
+            connection.look_out(address, Lookout::has_vanished, self.access.patience)?;
+        }
         let login = self.access.login().map(|words| Vec::from_iter(words.into_iter().map(Vec::from)));
         for words in login.iter().chain(self.session.settings.values()) {
             let name = &words[..1];

@@ -17,7 +17,7 @@ mod tracking;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use slotproof_model::recipe::SlotMove;
 use slotproof_model::recipe::broken::BrokenBatch;
@@ -47,6 +47,8 @@ pub(super) struct Guard {
     limits_replies: BTreeMap<NodeId, bool>,
     /// The masters that had a limit on their memory when they were first asked.
     limited: BTreeSet<NodeId>,
+    /// The bytes that each master used then.
+    pub(super) memory: BTreeMap<NodeId, u64>,
     /// The database whose keys move at the moment.
     database: u32,
     gives_up_absent: bool,
@@ -56,6 +58,11 @@ pub(super) struct Guard {
     pub(super) watched: BTreeMap<NodeId, Peer>,
     /// The last move, if the barrier after it has not been passed.
     unsettled: Option<Move>,
+    /// Whether a further slot moves between the same masters, and when its checks were sent ahead.
+    pub(super) has_next_slot: bool,
+    pub(super) next_slot_asked: Option<Instant>,
+    /// The slot that is about to open, with its recipe, if no wait has outdated that.
+    pub(super) prepared: Option<(Move, SlotMove)>,
     source: old_copies::Source,
     pub(super) departed: tracking::Departed,
     /// The slot whose keys the replicas of its former owner may still have.
@@ -152,6 +159,7 @@ impl Operator {
                     self.guard.processes.extend(process.map(|process| (id, process)));
                     self.guard.limited.extend(reading.memory().filter(|it| it.has_maxmemory).map(|_| id));
                 }
+                self.guard.memory.extend(info.iter().filter_map(|it| Some((id, it.number("used_memory")?))));
                 if let Err(why) = &info {
                     self.guard.warn(format!(
                         "The server of {address} is not known ({why}), so the move was not guarded"
@@ -164,6 +172,11 @@ impl Operator {
             }
         }
         Ok(self.guard.covers(it))
+    }
+
+    /// Notes the master of a replica. After a failover no view shows whom that node has replaced.
+    pub(crate) fn note_replica(&mut self, replica: NodeId, master: NodeId) {
+        self.guard.followed.insert(replica, master);
     }
 
     /// Returns what the guards could not do, as sentences without their full stops.
@@ -218,18 +231,25 @@ impl Operator {
     fn prepare_once(&mut self, it: &Move, observer: Observer<'_>) -> io::Result<()> {
         let goes_on =
             self.guard.unsettled.as_ref().is_some_and(|last| (last.from, last.to) == (it.from, it.to));
-        if goes_on {
-            self.refuse_restarted(&[it.from, it.to])?;
-            self.ask_ahead_of_wait(it.from, 0);
-            self.ask_ahead_of_wait(it.to, 1);
+        if !goes_on {
+            self.forget_ahead();
+        } else if !self.keep_only_next_slot() {
+            self.ask_ahead_of_slot(it);
+            self.guard.next_slot_asked = Some(Instant::now());
         }
         let ended = self.wait_before_slot(it, goes_on, observer);
+        if ended.is_err() || !self.keep_only_next_slot() {
+            self.guard.prepared = None;
+        }
         self.forget_ahead();
         ended
     }
 
     /// `goes_on` says that the last slot has moved between the same masters.
     fn wait_before_slot(&mut self, it: &Move, goes_on: bool, observer: Observer<'_>) -> io::Result<()> {
+        if goes_on {
+            self.refuse_restarted(&[it.from, it.to])?;
+        }
         let recipe = self.recipe(it)?;
         let Some(barrier) = recipe.barrier() else { return self.conclude(observer) };
         if !goes_on {
@@ -242,7 +262,9 @@ impl Operator {
         }
         self.guard.unsettled = Some(it.clone());
         self.refuse_unreadable_keys(it)?;
-        recipe.preparation().into_iter().try_for_each(|wait| self.wait(it, wait, observer))
+        recipe.preparation().into_iter().try_for_each(|wait| self.wait(it, wait, observer))?;
+        self.guard.prepared = Some((it.clone(), recipe));
+        Ok(())
     }
 
     /// Passes the barrier after the last guarded move.
