@@ -76,8 +76,9 @@ impl Site {
             Ok(node.ask("INFO replication")?.text().is_some_and(|it| !it.contains("link_status:down")))
         };
         self.cluster.wait("each replica has its link", |all| all.all(is_linked))?;
-        self.cluster
-            .wait("the audit passes", |_| succeeds(&format!("audit {}", self.address(0))).map(|_| true))
+        // Of four masters on three hosts, two always share one.
+        let audit = format!("audit {} --ignore majority-on-one-host", self.address(0));
+        self.cluster.wait("the audit passes", |_| succeeds(&audit).map(|_| true))
     }
 
     /// Checks that this number of masters have equal shares of the slots.
