@@ -4,7 +4,7 @@
 //! writes it, holds it by waiting, or cuts the connection by returning an error.
 
 use std::io::{self, Read};
-use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
+use std::net::{Ipv4Addr, Shutdown, SocketAddrV4, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
@@ -23,7 +23,8 @@ pub struct Proxy {
     listener: Option<TcpListener>,
     handler: Option<Handler>,
     acceptor: Mutex<Option<Acceptor>>,
-    port: ReservedPort,
+    address: SocketAddrV4,
+    _reserved: Option<ReservedPort>,
 }
 
 /// The function that gets each connection.
@@ -44,13 +45,19 @@ impl Proxy {
 
     /// Like [`Self::listen`], on this port.
     pub(crate) fn listen_at(port: ReservedPort) -> io::Result<Self> {
-        let listener = Some(TcpListener::bind((Ipv4Addr::LOCALHOST, port.number))?);
-        Ok(Self { listener, handler: None, acceptor: Mutex::default(), port })
+        let proxy = Self::listen_on(local(port.number))?;
+        Ok(Self { _reserved: Some(port), ..proxy })
+    }
+
+    /// Like [`Self::listen`], at an address that the caller keeps free.
+    pub(crate) fn listen_on(address: SocketAddrV4) -> io::Result<Self> {
+        let listener = Some(TcpListener::bind(address)?);
+        Ok(Self { listener, handler: None, acceptor: Mutex::default(), address, _reserved: None })
     }
 
     /// Returns the port.
     pub fn port(&self) -> u16 {
-        self.port.number
+        self.address.port()
     }
 
     /// Gives each connection to `accepted`, in a thread of the proxy. Only the first call has an effect.
@@ -58,7 +65,7 @@ impl Proxy {
     pub fn serve(mut self, accepted: impl FnMut(TcpStream) + Send + 'static) -> Self {
         let Some(listener) = self.listener.take() else { return self };
         let handler = self.handler.insert(Handler(Arc::new(Mutex::new(accepted)))).clone();
-        self.acceptor = Mutex::new(Some(Acceptor::start(listener, self.port(), handler)));
+        self.acceptor = Mutex::new(Some(Acceptor::start(listener, self.address, handler)));
         self
     }
 
@@ -68,8 +75,8 @@ impl Proxy {
         if refuses {
             *acceptor = None;
         } else if let (None, Some(handler)) = (&*acceptor, &self.handler) {
-            let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, self.port()))?;
-            *acceptor = Some(Acceptor::start(listener, self.port(), handler.clone()));
+            let listener = TcpListener::bind(self.address)?;
+            *acceptor = Some(Acceptor::start(listener, self.address, handler.clone()));
         }
         Ok(())
     }
@@ -78,13 +85,13 @@ impl Proxy {
 /// A thread that accepts connections until this value is dropped.
 #[derive(Debug)]
 struct Acceptor {
-    port: u16,
+    address: SocketAddrV4,
     thread: Option<JoinHandle<()>>,
     is_stopped: Arc<AtomicBool>,
 }
 
 impl Acceptor {
-    fn start(listener: TcpListener, port: u16, handler: Handler) -> Self {
+    fn start(listener: TcpListener, address: SocketAddrV4, handler: Handler) -> Self {
         let is_stopped = Arc::new(AtomicBool::new(false));
         let of_thread = Arc::clone(&is_stopped);
         let thread = thread::spawn(move || {
@@ -95,7 +102,7 @@ impl Acceptor {
                 handler.0.lock().unwrap_or_else(PoisonError::into_inner)(near);
             }
         });
-        Self { port, thread: Some(thread), is_stopped }
+        Self { address, thread: Some(thread), is_stopped }
     }
 }
 
@@ -104,7 +111,7 @@ impl Drop for Acceptor {
         self.is_stopped.store(true, Ordering::SeqCst);
         // A connection wakes the thread, so that it ends.
         if let Some(thread) = self.thread.take()
-            && dial(self.port).is_ok()
+            && connect(self.address).is_ok()
         {
             let _ = thread.join();
         }
@@ -183,7 +190,12 @@ impl Pair {
     /// Continues a connection to the server at `port`. After an error the client sees a closed
     /// connection.
     pub fn new(near: TcpStream, port: u16) -> io::Result<Arc<Self>> {
-        Ok(Arc::new(Self { near, far: dial(port)? }))
+        Self::to(near, local(port))
+    }
+
+    /// Like [`Self::new`], for a server at any address.
+    pub(crate) fn to(near: TcpStream, server: SocketAddrV4) -> io::Result<Arc<Self>> {
+        Ok(Arc::new(Self { near, far: connect(server)? }))
     }
 
     /// Gives each part to `came`, in one thread for each direction. Both connections are closed when
@@ -214,7 +226,15 @@ impl Pair {
 
 /// Connects to a port on the loopback address.
 pub(crate) fn dial(port: u16) -> io::Result<TcpStream> {
-    let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
+    connect(local(port))
+}
+
+fn local(port: u16) -> SocketAddrV4 {
+    SocketAddrV4::new(Ipv4Addr::LOCALHOST, port)
+}
+
+fn connect(address: SocketAddrV4) -> io::Result<TcpStream> {
+    let stream = TcpStream::connect(address)?;
     stream.set_nodelay(true)?;
     Ok(stream)
 }
