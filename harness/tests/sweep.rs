@@ -1,5 +1,8 @@
 //! Runs `slotproof torture commands`: it must find seeded bugs, and none in the tool.
 
+mod releases;
+mod wrong;
+
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::time::Duration;
 use std::{fs, io};
@@ -16,6 +19,12 @@ const AMPLE_TIME: [&str; 2] = ["--time-limit", "180"];
 
 /// Runs a sweep, which must end with this status.
 fn sweep(server: &Program, options: &str, more: &[&str], status: i32) -> io::Result<Output> {
+    let out = swept(server, options, more)?;
+    assert_eq!(out.status.code(), Some(status), "{server:?} {options} {more:?}: {}", out.text());
+    Ok(out)
+}
+
+fn swept(server: &Program, options: &str, more: &[&str]) -> io::Result<Output> {
     let server = match server {
         Program::Slotproof(..) => None,
         Program::Redis => Some("--server=redis-server".into()),
@@ -23,19 +32,23 @@ fn sweep(server: &Program, options: &str, more: &[&str], status: i32) -> io::Res
     };
     let mut words = vec!["torture", "commands"];
     words.extend(server.as_deref().into_iter().chain(options.split(' ')).chain(more.iter().copied()));
-    let out = run(&tool().to_string_lossy(), &words, "", Duration::from_secs(4 * 3600))?;
-    assert_eq!(out.status.code(), Some(status), "{words:?}: {}", out.text());
-    Ok(out)
+    run(&tool().to_string_lossy(), &words, "", Duration::from_secs(4 * 3600))
+}
+
+/// Writes a script around `$tool`, and returns its directory and its path.
+fn wrapper(script: &str) -> io::Result<(tempfile::TempDir, String)> {
+    let dir = tempfile::tempdir()?;
+    let path = dir.path().join("wrapper");
+    fs::write(&path, format!("#!/bin/sh\ntool='{}'\n{script}\n", tool().display()))?;
+    fs::set_permissions(&path, fs::Permissions::from_mode(0o755))?;
+    Ok((dir, path.display().to_string()))
 }
 
 /// Runs one case with the tool, which passes, and with a script around `$tool`, which must fail.
 fn finds(case: &str, script: &str, failure: &str) -> io::Result<()> {
-    let dir = tempfile::tempdir()?;
-    let wrapper = dir.path().join("wrapper");
-    fs::write(&wrapper, format!("#!/bin/sh\ntool='{}'\n{script}\n", tool().display()))?;
-    fs::set_permissions(&wrapper, fs::Permissions::from_mode(0o755))?;
+    let (_dir, wrapper) = wrapper(script)?;
     sweep(&valkey(), case, &[], 0)?;
-    says(&sweep(&valkey(), case, &["--tool", &wrapper.to_string_lossy()], 1)?, &[failure]);
+    says(&sweep(&valkey(), case, &["--tool", &wrapper], 1)?, &[failure]);
     Ok(())
 }
 
@@ -106,6 +119,14 @@ fn runs_that_have_shown_a_bug_pass() -> io::Result<()> {
     Ok(())
 }
 
+#[test]
+#[ignore = "needs Valkey 9.1 and Redis 8.8"]
+fn only_the_rebalance_of_valkey_cli_hides_a_failed_move() -> io::Result<()> {
+    let case = "--cli --commands rebalance --starts full-node --no-faults";
+    says(&sweep(&valkey(), case, &[], 1)?, &["status 0, but the change is not made"]);
+    sweep(&redis_8(), case, &[], 0).map(drop)
+}
+
 /// The number of commits chooses the server, some commands and a share of their runs.
 #[test]
 #[ignore = "needs Valkey 9.1, Redis 8.8 and redis-server"]
@@ -119,7 +140,9 @@ fn a_share_of_the_sweep_finds_nothing() -> io::Result<()> {
         "reshard-atomic,create,del-replica",
         "rebalance,del-master,restore",
         "replace,fix,add-replica",
-    ][(turn / 4 % 4) as usize];
+        "backup,fix-addresses,fix-recreated",
+        "fix-replica,fix-spread,fix-conf",
+    ][(turn / 4 % 6) as usize];
     let options = format!("--commands {commands} --share {}/{SHARES} --jobs 8", turn % SHARES + 1);
     sweep(server, &options, &AMPLE_TIME, 0).map(drop)
 }

@@ -33,6 +33,13 @@ pub(super) struct Change {
     pub(super) reply: Reply,
 }
 
+impl Change {
+    /// Returns this change as one that a copy of the key may have or lack.
+    pub(super) fn optional(self) -> Self {
+        Self { reply: Reply::Missing, ..self }
+    }
+}
+
 /// The write with which each key begins.
 pub(super) const FIRST: Change = Change { deletes: false, reply: Reply::Confirmed };
 
@@ -47,6 +54,10 @@ pub(super) enum Harm {
     Unconfirmed,
     /// A client gets an error, or redirections without end.
     Unreadable,
+    /// It has a value that no client has written.
+    OtherValue,
+    /// It has lost its expiry, or has got another one.
+    OtherExpiry,
 }
 
 /// Overwrites or deletes the key with this number and name, and records the reply.

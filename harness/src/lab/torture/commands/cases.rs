@@ -5,6 +5,7 @@ use std::fmt;
 
 use clap::ValueEnum;
 
+use super::addresses::has_many_hosts;
 use super::faults::Fault;
 use super::name;
 use super::options::Setting;
@@ -62,6 +63,7 @@ pub(super) fn subjects(setting: &Setting<'_>) -> (Vec<Subject>, Vec<Subject>) {
     Subject::value_variants().iter().filter(is_chosen).partition(|&&it| {
         setting.words(it, Start::Healthy).is_some()
             && (it != Subject::ReshardAtomic || setting.jobs.is_some())
+            && (!it.heals() || has_many_hosts())
     })
 }
 

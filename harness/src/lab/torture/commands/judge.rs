@@ -7,6 +7,7 @@ use super::faults::Fault;
 use super::keys::{Key, Losses, Written};
 use super::nodes::Role;
 use super::points::Request;
+use super::starts::Start;
 use super::subjects::Subject;
 use crate::lab::torture::changes::Harm;
 
@@ -17,6 +18,10 @@ pub(super) struct Seen {
     pub(super) struck: Option<Struck>,
     /// The exit status of each program that no fault has killed, unless it reached the time limit.
     pub(super) statuses: Vec<Option<i32>>,
+    /// The number of requests that were sent before the program started for the last time.
+    pub(super) last_start: usize,
+    /// Whether the program chooses which clusters it accepts. The tool must accept each harmless one.
+    pub(super) may_refuse: bool,
     pub(super) last_line: String,
     /// Whether the machine has kept the run waiting.
     pub(super) was_slow: bool,
@@ -27,6 +32,10 @@ pub(super) struct Seen {
     /// Whether the change is made. This is not asked after the failure of a node.
     pub(super) is_done: bool,
     pub(super) losses: Losses,
+    /// The keys that a successful backup lacks.
+    pub(super) unsaved: Vec<(Key, Harm)>,
+    /// Whether an application cannot log in at a master. This is not asked after the failure of a node.
+    pub(super) shuts_client_out: bool,
     /// Whether the source has become a replica, and has never connected to its master.
     pub(super) has_unlinked_former_master: bool,
 }
@@ -46,6 +55,12 @@ impl Seen {
 
     pub(super) fn was_stopped(&self) -> bool {
         self.statuses.is_empty() || self.statuses.contains(&None)
+    }
+
+    /// Whether the program has ended with an error, and has changed nothing since it started.
+    pub(super) fn has_refused(&self) -> bool {
+        let mut own = self.requests.iter().skip(self.last_start);
+        !self.has_succeeded() && !self.was_stopped() && !own.any(Request::changes)
     }
 
     /// Whether the program had made its last change, had read the node after that, and asked it
@@ -93,6 +108,11 @@ pub(super) enum Verdict {
 pub(super) enum Failure {
     FalseSuccess,
     DestroyedLastCopy,
+    NeedlessLoss,
+    Altered,
+    IncompleteBackup,
+    ShutOut,
+    Hangs,
     FalsePlan,
     Refused,
     NotRepeatable,
@@ -118,11 +138,15 @@ pub(super) enum Excuse {
 pub(super) fn judge(
     case: &Case,
     seen: &Seen,
-    control: impl FnOnce() -> Result<Losses, String>,
+    control: impl Fn() -> Result<Losses, String>,
     plan: impl FnOnce() -> Result<Plan, String>,
 ) -> Verdict {
     let fault = seen.struck.and(case.fault());
-    let verdict = judge_keys(case, fault, seen, control, plan).unwrap_or_else(Verdict::NoResult);
+    let verdict = match judge_backup(seen, &control) {
+        Ok(Verdict::Clean) => judge_keys(case, fault, seen, control, plan),
+        other => other,
+    };
+    let verdict = verdict.unwrap_or_else(Verdict::NoResult);
     match (verdict, judge_status(case, fault, seen)) {
         (failed @ Verdict::Failed(..), _) | (_, Some(failed)) => failed,
         (Verdict::Clean | Verdict::Excused(_), _) if fault != case.fault() => Verdict::NotStruck,
@@ -130,7 +154,15 @@ pub(super) fn judge(
     }
 }
 
-const STOPPED: &str = "the program has not ended within its time limit";
+/// A backup may lack only the writes that the cluster loses without the program too.
+fn judge_backup(seen: &Seen, control: impl FnOnce() -> Result<Losses, String>) -> Result<Verdict, String> {
+    let mut lacking = seen.unsaved.clone();
+    if !lacking.is_empty() {
+        let known = control()?.harms;
+        lacking.retain(|loss| !known.iter().any(|known| is_alike(*loss, *known)));
+    }
+    Ok(if lacking.is_empty() { Verdict::Clean } else { Verdict::Failed(Failure::IncompleteBackup, lacking) })
+}
 
 fn judge_keys(
     case: &Case,
@@ -144,6 +176,10 @@ fn judge_keys(
     if lost.is_empty() {
         return Ok(Verdict::Clean);
     }
+    // No fault changes a value.
+    if lost.iter().any(|(_, harm)| matches!(harm, Harm::OtherValue | Harm::OtherExpiry)) {
+        return Ok(Verdict::Failed(Failure::Altered, lost));
+    }
     // Replication is asynchronous. But while no node fails, each acknowledged write must stay.
     lost.retain(|(_, harm)| *harm != Harm::Unconfirmed || failed_node.is_none());
     if lost.is_empty() {
@@ -153,7 +189,10 @@ fn judge_keys(
     let gone = &seen.losses.gone - &control.gone;
     let destroyed =
         || Verdict::Failed(Failure::DestroyedLastCopy, gone.iter().map(|key| (*key, Harm::Lost)).collect());
-    lost.retain(|loss| !control.harms.iter().any(|known| is_alike(*loss, *known)));
+    // The success of such a repair says that clients get their keys again.
+    if !(case.subject.begins_down() && seen.has_succeeded()) {
+        lost.retain(|loss| !control.harms.iter().any(|known| is_alike(*loss, *known)));
+    }
 
     let mut excuses = Vec::new();
     if seen.has_succeeded() && !lost.is_empty() {
@@ -182,9 +221,12 @@ fn judge_keys(
         excuses.push(Excuse::AlsoWithoutProgram);
         return Ok(Verdict::Excused(excuses));
     }
+    if failed_node.is_none() {
+        return Ok(Verdict::Failed(Failure::NeedlessLoss, lost));
+    }
     if !seen.has_succeeded() {
         if seen.was_stopped() {
-            return Err(STOPPED.into());
+            return Ok(Verdict::Failed(Failure::Hangs, lost));
         }
         excuses.push(Excuse::Reported);
     }
@@ -213,15 +255,21 @@ fn judge_keys(
 fn is_alike((key, harm): (Key, Harm), (known, known_harm): (Key, Harm)) -> bool {
     let are_changed = key.written != Written::Once && known.written != Written::Once;
     let is_as_bad = match known_harm {
-        Harm::Lost | Harm::Back => true,
-        Harm::Unreadable | Harm::Unconfirmed => harm == known_harm,
+        Harm::Lost | Harm::Back => !matches!(harm, Harm::OtherValue | Harm::OtherExpiry),
+        _ => harm == known_harm,
     };
     is_as_bad && (key == known || are_changed && key.tag == known.tag)
 }
 
-/// Finds a success without the change, and a refusal without a reason.
+/// Finds the failures that need no lost key.
 fn judge_status(case: &Case, fault: Option<Fault>, seen: &Seen) -> Option<Verdict> {
     let failed = |failure| Some(Verdict::Failed(failure, Vec::new()));
+    if seen.was_stopped() {
+        return failed(Failure::Hangs);
+    }
+    if seen.shuts_client_out {
+        return failed(Failure::ShutOut);
+    }
     if seen.has_succeeded() {
         if seen.requests.is_empty() {
             return Some(Verdict::NoResult("the program has sent no request to these nodes".into()));
@@ -231,19 +279,21 @@ fn judge_status(case: &Case, fault: Option<Fault>, seen: &Seen) -> Option<Verdic
             || fault == Some(Fault::Second) && case.subject.moves_slot();
         return failed(Failure::NotDone).filter(|_| !seen.is_done && !may_be_undone);
     }
-    let failure = match fault {
-        _ if !case.start.is_healthy_for(case.subject) => return None,
-        Some(Fault::Killed) if !seen.is_done || case.subject == Subject::Restore => Failure::NotRepeatable,
-        Some(_) if seen.struck?.position.is_some() => return None,
-        _ => Failure::Refused,
-    };
-    if seen.was_stopped() { Some(Verdict::NoResult(STOPPED.into())) } else { failed(failure) }
+    let is_unusual = case.start != Start::Healthy || fault == Some(Fault::Killed);
+    let is_prudent = seen.may_refuse && is_unusual && seen.has_refused();
+    // Only the status shows that these commands have finished.
+    let needs_success = matches!(case.subject, Subject::Backup | Subject::Restore);
+    match fault {
+        _ if is_prudent || !case.start.is_healthy_for(case.subject) => None,
+        Some(Fault::Killed) if !seen.is_done || needs_success => failed(Failure::NotRepeatable),
+        Some(_) if seen.struck?.position.is_some() => None,
+        _ => failed(Failure::Refused),
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::super::points::{Command, Point};
-    use super::super::starts::Start;
     use super::*;
 
     const KEY: Key = Key { number: 0, tag: "a", written: Written::Once };
@@ -264,7 +314,7 @@ mod tests {
     fn failure(start: Start, fault: &str, seen: &Seen, control: Losses, plan: Plan) -> Option<Failure> {
         let case =
             Case { subject: Subject::Reshard, start, strike: fault.parse().ok().zip(Some(Point::End)) };
-        match judge(&case, seen, || Ok(control), || Ok(plan)) {
+        match judge(&case, seen, || Ok(control.clone()), || Ok(plan)) {
             Verdict::Failed(failure, _) => Some(failure),
             Verdict::NoResult(why) => panic!("{why}"),
             _ => None,
@@ -329,6 +379,47 @@ mod tests {
         assert_eq!(with(Harm::Unreadable, &[], false, true), Some(Failure::FalsePlan));
         assert_eq!(with(Harm::Unreadable, &[KEY], true, true), Some(Failure::FalsePlan));
         assert_eq!(with(Harm::Lost, &[], true, true), Some(Failure::FalsePlan));
+    }
+
+    #[test]
+    fn an_error_excuses_a_loss_only_after_a_failure_and_never_another_value() {
+        let with =
+            |harm| Seen { losses: Losses { harms: vec![(KEY, harm)], gone: [].into() }, ..lossy(1, Some(1)) };
+        for harm in [Harm::Lost, Harm::Back, Harm::Unconfirmed, Harm::Unreadable] {
+            for fault in ["", "target-full", "reply-lost", "killed", "second"] {
+                assert_eq!(plainly(fault, &with(harm)), Some(Failure::NeedlessLoss));
+            }
+            assert_eq!(plainly("target-dies", &with(harm)), None);
+        }
+        for harm in [Harm::OtherValue, Harm::OtherExpiry] {
+            assert_eq!(plainly("target-dies", &with(harm)), Some(Failure::Altered));
+        }
+    }
+
+    #[test]
+    fn each_program_must_end() {
+        let hanging = |statuses| Seen { statuses, losses: Losses::default(), ..lossy(0, Some(0)) };
+        assert_eq!(plainly("target-dies", &hanging(vec![None])), Some(Failure::Hangs));
+        assert_eq!(plainly("second", &hanging(vec![Some(0), None])), Some(Failure::Hangs));
+    }
+
+    #[test]
+    fn a_foreign_program_may_refuse_an_unusual_cluster_before_its_first_change() {
+        let with = |start, fault, may_refuse, last_start| {
+            let seen = Seen {
+                losses: Losses::default(),
+                is_done: false,
+                may_refuse,
+                last_start,
+                ..lossy(1, Some(0))
+            };
+            failure(start, fault, &seen, Losses::default(), Plan::Missing)
+        };
+        assert_eq!(with(Start::DefaultFiles, "", true, 2), None);
+        assert_eq!(with(Start::Healthy, "killed", true, 2), None);
+        assert_eq!(with(Start::DefaultFiles, "", true, 0), Some(Failure::Refused));
+        assert_eq!(with(Start::DefaultFiles, "", false, 2), Some(Failure::Refused));
+        assert_eq!(with(Start::Healthy, "", true, 2), Some(Failure::Refused));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The keys of a run: a client changes some of them, and at the end each one is read.
+//! The keys of a run: a client changes some of them, and at the end each whole value is read.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -13,14 +13,21 @@ use super::nodes::{Nodes, Role};
 use super::starts::Start;
 use super::subjects::Subject;
 use crate::admin::resp::{Connection, Value};
-use crate::lab::client::Client;
+use crate::lab::client::{Answer, Client};
+use crate::lab::dataset::{CROWDED_TAG, Difference, Entry, Kind, Words};
+use crate::lab::history::What;
 use crate::lab::load::{seen, value_of};
 use crate::lab::random::Random;
 use crate::lab::torture::changes::{Change, FIRST, Harm, VALUE_BYTES, change, confirm, harm};
 
-/// The hash tags of slot 0, of another slot of the source, and of a slot of the target.
-const TAGS: [&str; 3] = ["3560", "b", "c"];
-const LARGE_VALUE_BYTES: usize = 300_000;
+/// The hash tags of slot 0, of another slot of the source, and of a slot of each other master.
+const TAGS: [&str; 4] = [CROWDED_TAG, "b", "c", "a"];
+/// A string of this number of elements has 300 kB.
+const ELEMENTS_ABOVE_REPLY_LIMIT: usize = 12_500;
+/// Servers store no value of this number of elements compactly.
+const MANY_ELEMENTS: usize = 600;
+/// The client's keys have this number of changes when the program begins.
+const FIRST_CHANGES: usize = 2;
 /// The client's pause while the program changes nothing.
 const PAUSE: Duration = Duration::from_millis(150);
 
@@ -45,7 +52,11 @@ impl Key {
     }
 
     fn first_owner(self) -> Role {
-        if self.tag == TAGS[2] { Role::Target } else { Role::Source }
+        match self.tag {
+            tag if tag == TAGS[2] => Role::Target,
+            tag if tag == TAGS[3] => Role::Third,
+            _ => Role::Source,
+        }
     }
 }
 
@@ -68,16 +79,17 @@ impl Keys {
     pub(super) fn new(case: &Case) -> Self {
         // The numbers of each tag, in the order of `Written`. Slot 0 takes two batches, whatever the
         // client deletes. In a rebalance the second one has grown. A restore needs a cluster that no client writes to.
-        let counts = match case.subject {
-            Subject::Create => [[0; 3]; 3],
-            Subject::Restore => [[1, 0, 0]; 3],
-            Subject::Rebalance => [[22, 3, 3], [2, 1, 1], [2, 1, 1]],
-            _ => [[12, 3, 3], [2, 1, 1], [2, 1, 1]],
+        let counts: &[[usize; 3]] = match case.subject {
+            Subject::Create => &[],
+            Subject::Restore => &[[Kind::ALL.len() - 2, 0, 0], [1, 0, 0], [1, 0, 0]],
+            Subject::Rebalance => &[[22, 3, 3], [2, 1, 1], [2, 1, 1]],
+            subject if subject.heals() => &[[12, 3, 3], [2, 1, 1], [2, 1, 1], [2, 1, 1]],
+            _ => &[[12, 3, 3], [2, 1, 1], [2, 1, 1]],
         };
         let mut all = Vec::new();
         for (tag, counts) in TAGS.into_iter().zip(counts) {
             for (written, count) in
-                [Written::Once, Written::BeforeFault, Written::AfterFault].into_iter().zip(counts)
+                [Written::Once, Written::BeforeFault, Written::AfterFault].into_iter().zip(*counts)
             {
                 for _ in 0..count {
                     all.push((Key { number: all.len() as u32, tag, written }, vec![FIRST]));
@@ -90,7 +102,7 @@ impl Keys {
 
     pub(super) fn fill(&self, nodes: &Nodes) -> io::Result<()> {
         self.all.iter().try_for_each(|(key, _)| self.write(nodes, *key, 0))?;
-        [Role::Source, Role::Target].into_iter().try_for_each(|master| Self::touch(nodes, master))
+        Self::touch_all(nodes)
     }
 
     /// Gives the client's keys a confirmed write that no snapshot has. So a run without a program
@@ -102,21 +114,41 @@ impl Keys {
                 self.all[at].1.push(FIRST);
             }
         }
-        [Role::Source, Role::Target].into_iter().try_for_each(|master| Self::touch(nodes, master))
+        Self::touch_all(nodes)
+    }
+
+    /// Returns the value of a key that the client leaves alone. These keys have each kind in turn. In
+    /// the second turn they are large, which gives slot 0 an uneven hash and a long list.
+    fn entry(&self, key: Key) -> Option<Entry> {
+        let (number, kinds) = (key.number as usize, Kind::ALL.len());
+        let (kind, elements) = match Kind::ALL[number % kinds] {
+            _ if self.has_large_values && number < 2 => (Kind::String, ELEMENTS_ABOVE_REPLY_LIMIT),
+            kind if number / kinds == 1 && kind != Kind::Stream => (kind, MANY_ELEMENTS),
+            kind => (kind, 3),
+        };
+        (key.written == Written::Once).then(|| Entry::new(key.name(), kind, elements, number % 3 == 1))
     }
 
     fn write(&self, nodes: &Nodes, key: Key, version: u32) -> io::Result<()> {
-        let bytes = if self.has_large_values && key.number < 2 { LARGE_VALUE_BYTES } else { VALUE_BYTES };
-        let value = value_of(key.number, version, bytes);
-        nodes.node(key.first_owner()).connect()?.ask(&[b"SET", key.name().as_bytes(), &value]).map(drop)
+        let set = || vec![vec!["SET".into(), key.name().into(), value_of(key.number, version, VALUE_BYTES)]];
+        let mut owner = nodes.node(key.first_owner()).connect()?;
+        self.entry(key).map_or_else(set, |it| it.writes()).iter().try_for_each(|it| owner.ask(it).map(drop))
+    }
+
+    fn touch_all(nodes: &Nodes) -> io::Result<()> {
+        [Role::Source, Role::Target, Role::Third].into_iter().try_for_each(|it| Self::touch(nodes, it))
     }
 
     /// Waits until the replica of a master has all its writes, if it has a replica.
     pub(super) fn touch(nodes: &Nodes, master: Role) -> io::Result<()> {
-        if master == Role::Target && !nodes.roles().any(|it| it == Role::TargetReplica) {
+        let (key, replica) = match master {
+            Role::Target => (TAGS[2], Role::TargetReplica),
+            Role::Third => (TAGS[3], Role::ThirdReplica),
+            _ => (TAGS[1], Role::SourceReplica),
+        };
+        if !nodes.roles().any(|it| it == replica) {
             return Ok(());
         }
-        let key = if master == Role::Target { TAGS[2] } else { TAGS[1] };
         let mut connection = nodes.node(master).connect()?;
         connection.ask(&["SET", key, ""])?;
         connection.ask(&["DEL", key])?;
@@ -125,11 +157,11 @@ impl Keys {
 
     /// Moves half of the keys of the open slot 0 to the target.
     pub(super) fn move_some(&self, nodes: &Nodes) -> io::Result<()> {
-        let port = nodes.port(Role::Target);
+        let (host, port) = (nodes.host(Role::Target), nodes.port(Role::Target));
         for (key, _) in self.all.iter().filter(|(key, _)| key.tag == TAGS[0]).step_by(2) {
-            nodes.node(Role::Source).ask(&format!("MIGRATE 127.0.0.1 {port} {} 0 9000", key.name()))?;
+            nodes.node(Role::Source).ask(&format!("MIGRATE {host} {port} {} 0 9000", key.name()))?;
         }
-        [Role::Source, Role::Target].into_iter().try_for_each(|master| Self::touch(nodes, master))
+        Self::touch_all(nodes)
     }
 
     /// Changes a key after each pause and each signal, until the signals end.
@@ -156,9 +188,14 @@ impl Keys {
         let mut losses = Losses::default();
         let mut client = nodes.client()?;
         for (key, changes) in &self.all {
-            let name = key.name();
-            let found = client.call(name.as_bytes(), &["GET", &name]).done();
-            let harm = found.map_or(Some(Harm::Unreadable), |value| harm(changes, seen(key.number, &value)));
+            let harm = self.examine(*key, changes, |words| match client.call(key.name().as_bytes(), words) {
+                // These errors describe the value.
+                Answer::Refused(e) if e.starts_with("WRONGTYPE") || e.starts_with("NOGROUP") => {
+                    Ok(Value::Error(e))
+                }
+                answer => answer.done(),
+            });
+            let harm = harm.unwrap_or(Some(Harm::Unreadable));
             losses.harms.extend(harm.map(|harm| (*key, harm)));
         }
         if !losses.harms.is_empty() {
@@ -168,6 +205,44 @@ impl Keys {
                 missed.filter(|key| key.written == Written::Once && !stored.contains(key)).collect();
         }
         Ok(losses)
+    }
+
+    /// Returns the keys that none of these servers has as they were when the program began, or later.
+    pub(super) fn read_copies(&self, servers: &mut [Connection]) -> io::Result<Vec<(Key, Harm)>> {
+        let mut harms = Vec::new();
+        for (key, changes) in &self.all {
+            let mut changes = changes.clone();
+            changes.iter_mut().skip(FIRST_CHANGES).for_each(|it| *it = it.optional());
+            let found = servers.iter_mut().map(|it| self.examine(*key, &changes, |words| it.call(words)));
+            let found = found.collect::<io::Result<Vec<_>>>()?;
+            if !found.contains(&None) {
+                harms.push((*key, found.into_iter().flatten().max().unwrap_or(Harm::Lost)));
+            }
+        }
+        Ok(harms)
+    }
+
+    /// Reads the whole value of a key through `ask`, and returns what is wrong with it.
+    fn examine(
+        &self,
+        key: Key,
+        changes: &[Change],
+        mut ask: impl FnMut(&Words) -> io::Result<Value>,
+    ) -> io::Result<Option<Harm>> {
+        if let Some(entry) = self.entry(key) {
+            let replies = entry.reads().iter().map(ask).collect::<io::Result<Vec<_>>>()?;
+            return Ok(entry.difference(&replies).map(|difference| match difference {
+                Difference::Missing => Harm::Lost,
+                Difference::Value => Harm::OtherValue,
+                Difference::Expiry => Harm::OtherExpiry,
+            }));
+        }
+        let value = ask(&vec!["GET".into(), key.name().into()])?;
+        let is_whole = |version| value == Value::Bulk(value_of(key.number, version, VALUE_BYTES));
+        Ok(match seen(key.number, &value) {
+            found @ What::Read(version) if version.is_none_or(is_whole) => harm(changes, found),
+            _ => Some(Harm::OtherValue),
+        })
     }
 
     /// Returns the keys that this node stores, and no other node that answers.

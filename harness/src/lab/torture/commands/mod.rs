@@ -1,5 +1,6 @@
 //! The *sweep*: a program changes a cluster of real servers again and again, each time with one
-//! fault at another request. A judge then compares the program's exit status with the keys.
+//! fault at another request. A judge then reads the keys, and says whether the program loses nothing,
+//! reports what is lost, and ends.
 //!
 //! A *case* is a command (`subjects`), the state in which it begins (`starts`), and a fault
 //! (`faults`) at a request (`points`). `run` executes one case and `judge` decides about it.
@@ -7,8 +8,11 @@
 //! **Nothing that observes or judges uses `admin`, except for its RESP connection.** So a wrong
 //! reading in the tool cannot hide itself here.
 
+mod addresses;
+mod backups;
 mod cases;
 mod faults;
+mod healing;
 mod judge;
 mod keys;
 mod nodes;
@@ -21,6 +25,7 @@ mod run;
 mod starts;
 mod subjects;
 mod tap;
+mod verdicts;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -87,7 +92,7 @@ impl Sweep<'_> {
         let mut attempt = 1;
         loop {
             let turn = self.pace.admit();
-            let (seen, files) = run::with_program(self.setting, case, attempt);
+            let (seen, files) = run::with_program(self.setting, case);
             drop(turn);
             let verdict = match &seen {
                 Ok(seen) => {
@@ -106,15 +111,14 @@ impl Sweep<'_> {
             };
             if repeats {
                 let outcome = Outcome::new(case, verdict, None, attempt);
-                (self.tell)(&format!("Beginning again: {outcome}"), self.setting.options.verbose);
+                let output = seen.map(|it| format!(" ({})", it.last_line)).unwrap_or_default();
+                (self.tell)(&format!("Beginning again: {outcome}{output}"), self.setting.options.verbose);
                 attempt += 1;
                 continue;
             }
             let options = self.setting.options;
             if let Some(kept) = &options.keep
-                && (options.at.is_some()
-                    || verdict != Verdict::Clean
-                    || seen.as_ref().is_ok_and(judge::Seen::was_stopped))
+                && (options.at.is_some() || verdict != Verdict::Clean)
             {
                 let directory = kept.join(case.file_name());
                 std::fs::create_dir_all(&directory)?;

@@ -2,41 +2,48 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::net::{Ipv4Addr, SocketAddrV4};
 use std::sync::Arc;
 use std::time::Duration;
 
 use clap::ValueEnum;
 
+use super::addresses::Addresses;
+use super::cases::Case;
+use super::healing::badly_spread;
 use super::options::Setting;
-use super::starts::Start;
+use super::starts::{Start, wait};
+use super::subjects::Subject;
 use super::tap::Tap;
 use crate::admin::resp::info_field;
 use crate::lab::client::Client;
 use crate::lab::cluster::{Cluster, Node};
-use crate::lab::ports::ReservedPort;
+use crate::lab::ports::BUS_OFFSET;
 use crate::lab::proxy::Proxy;
 use crate::lab::torture::role;
 
 /// What a node is when the program begins. The name stays if the node's role changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub(super) enum Role {
-    /// A master without keys. It comes first, so that clients ask it for the owners of slots.
+    /// A master that most commands leave alone. It comes first, so that clients ask it for the owners of slots.
     Third,
     Target,
     Source,
     SourceReplica,
     TargetReplica,
+    ThirdReplica,
     New,
     NewReplica,
-    /// The master that [`Start::RemovedMaster`] has removed.
+    /// The master that [`Start::RemovedMaster`] has removed, or the replica of [`Start::DeadReplica`].
     Former,
+    /// The master without slots of [`Start::EmptyMaster`].
+    Spare,
 }
 
 struct Member {
     position: usize,
     id: String,
     proxy: Proxy,
-    _bus: ReservedPort,
 }
 
 pub(super) struct Nodes {
@@ -45,40 +52,61 @@ pub(super) struct Nodes {
     /// The nodes that are dead or stalled.
     pub(super) silent: BTreeSet<Role>,
     members: BTreeMap<Role, Member>,
+    addresses: Addresses,
+    subject: Subject,
     start: Start,
 }
 
 impl Nodes {
-    pub(super) fn new(start: Start) -> io::Result<Self> {
-        let cluster = Cluster::new(&[], false)?;
-        Ok(Self { cluster, tap: Arc::default(), silent: BTreeSet::new(), members: BTreeMap::new(), start })
+    pub(super) fn new(case: &Case) -> io::Result<Self> {
+        Ok(Self {
+            cluster: Cluster::new(&[], false)?,
+            tap: Arc::default(),
+            silent: BTreeSet::new(),
+            members: BTreeMap::new(),
+            addresses: Addresses::new()?,
+            subject: case.subject,
+            start: case.start,
+        })
     }
 
     pub(super) fn add(&mut self, setting: &Setting<'_>, role: Role) -> io::Result<()> {
-        // The bus belongs to the proxy's port, because CLUSTER MEET derives the one from the other.
-        let [front, bus] = ReservedPort::for_node()?;
         let position = self.cluster.nodes.len();
         self.cluster.add_stopped(&setting.server)?;
         let node = &mut self.cluster.nodes[position];
-        for (directive, number) in [
-            ("cluster-announce-port", front.number.into()),
-            ("replica-announce-port", front.number.into()),
-            ("cluster-port", bus.number.into()),
-            ("cluster-announce-bus-port", bus.number.into()),
-            ("cluster-node-timeout", setting.options.node_timeout),
-            // Otherwise the servers move a new replica to a master without one, and undo the change.
-            ("cluster-migration-barrier", 9),
-        ] {
-            node.set_for_starts(directive, &number.to_string());
-        }
+        node.set_for_starts("cluster-node-timeout", &setting.options.node_timeout.to_string());
         for (directive, value) in self.start.directives(role) {
             node.set_for_starts(directive, value);
         }
-        node.restart()?;
-        self.start.add_users(node, role)?;
-        let proxy = self.tap.attach(Proxy::listen_at(front)?, role, node.port);
-        self.members.insert(role, Member { position, id: node.id()?, proxy, _bus: bus });
-        Ok(())
+        self.start_at_new_address(setting, role, position)
+    }
+
+    /// Starts a dead node again, at another address.
+    pub(super) fn relocate(&mut self, setting: &Setting<'_>, role: Role) -> io::Result<()> {
+        self.start_at_new_address(setting, role, self.members[&role].position)
+    }
+
+    fn start_at_new_address(&mut self, setting: &Setting<'_>, role: Role, position: usize) -> io::Result<()> {
+        let front = if self.subject == Subject::FixSpread {
+            self.addresses.with_new_port(self.addresses.host(badly_spread(role)))?
+        } else if setting.options.own_addresses || self.subject.heals() {
+            self.addresses.with_new_host(setting.options.port)
+        } else {
+            self.addresses.with_new_port(Ipv4Addr::LOCALHOST)?
+        };
+        let node = &mut self.cluster.nodes[position];
+        node.host = *front.ip();
+        for (directives, value) in [
+            (["cluster-announce-ip", "replica-announce-ip"], front.ip().to_string()),
+            (["cluster-announce-port", "replica-announce-port"], front.port().to_string()),
+            // The bus belongs to the proxy's port, because CLUSTER MEET derives the one from the other.
+            (["cluster-port", "cluster-announce-bus-port"], (front.port() + BUS_OFFSET).to_string()),
+        ] {
+            directives.into_iter().for_each(|directive| node.set_for_starts(directive, &value));
+        }
+        let proxy = self.tap.attach(Proxy::listen_on(front)?, role, SocketAddrV4::new(node.host, node.port));
+        self.members.insert(role, Member { position, id: String::new(), proxy });
+        self.start_and_identify(role)
     }
 
     pub(super) fn roles(&self) -> impl Iterator<Item = Role> {
@@ -106,8 +134,12 @@ impl Nodes {
         self.members[&role].proxy.port()
     }
 
+    pub(super) fn host(&self, role: Role) -> Ipv4Addr {
+        self.node(role).host
+    }
+
     pub(super) fn address(&self, role: Role) -> String {
-        format!("127.0.0.1:{}", self.port(role))
+        format!("{}:{}", self.host(role), self.port(role))
     }
 
     pub(super) fn text(&self, role: Role, command: &str) -> io::Result<String> {
@@ -125,6 +157,26 @@ impl Nodes {
         self.silent.insert(role);
         self.node_mut(role).kill();
         self.members[&role].proxy.set_refusing(true)
+    }
+
+    /// Kills a node, and waits until all nodes that know it have marked it as failed.
+    pub(super) fn kill_and_await_failure(&mut self, role: Role) -> io::Result<()> {
+        self.kill(role)?;
+        self.answering().try_for_each(|peer| {
+            wait("a failure to be known", || {
+                let line = self.node(peer).view()?.into_iter().find(|it| it.id == self.id(role));
+                Ok(line.is_none_or(|it| it.flags.split(',').any(|flag| flag == "fail")))
+            })
+        })
+    }
+
+    /// Starts a node whose id may be new, and waits until it has loaded its keys.
+    pub(super) fn start_and_identify(&mut self, role: Role) -> io::Result<()> {
+        self.revive(role)?;
+        wait("a node to load its keys", || self.node(role).ask("DBSIZE").map(|_| true))?;
+        let id = self.node(role).id()?;
+        self.members.entry(role).and_modify(|member| member.id = id);
+        Ok(())
     }
 
     pub(super) fn revive(&mut self, role: Role) -> io::Result<()> {
@@ -155,7 +207,7 @@ impl Nodes {
             } else if has_slots(&line.master) {
                 let is_orphan = self.silent.iter().any(|it| self.id(*it) == line.master);
                 if is_orphan
-                    || self.start != Start::RestartedMaster && role(self.node(member))? == (false, false)
+                    || !self.start.has_unlinked_replica() && role(self.node(member))? == (false, false)
                 {
                     return Ok(false);
                 }

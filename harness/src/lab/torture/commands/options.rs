@@ -1,20 +1,23 @@
 //! The command line of a sweep, and the programs that it names.
 
 use std::io;
+use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, value_parser};
 
+use super::addresses::{Addresses, has_many_hosts};
 use super::faults::Fault;
 use super::points::Point;
 use super::starts::Start;
 use super::subjects::Subject;
 use crate::lab::cluster::{Cluster, Program};
+use crate::lab::ports::BUS_OFFSET;
 use crate::lab::tools::cli_name;
 
 pub(super) const NODE_TIMEOUT_MS: u64 = 2000;
-pub(super) const TIME_LIMIT_S: u64 = 30;
+pub(super) const TIME_LIMIT_S: u64 = 120;
 
 /// The runs of a sweep, as the command line gives them.
 #[derive(Args, Debug)]
@@ -31,8 +34,8 @@ pub struct Options {
     #[arg(long, value_delimiter = ',')]
     pub(super) starts: Vec<Start>,
     /// Inject only these faults: NODE-dies, NODE-restarts, NODE-stalls, NODE-full, reply-lost,
-    /// killed or second. NODE is source, target, third, source-replica, target-replica, new or
-    /// new-replica.
+    /// killed or second. NODE is source, target, third, source-replica, target-replica,
+    /// third-replica, new or new-replica.
     #[arg(long, value_delimiter = ',')]
     pub(super) faults: Vec<Fault>,
     /// Make only the runs without a fault.
@@ -59,8 +62,14 @@ pub struct Options {
     /// The node timeout of the clusters, in milliseconds.
     #[arg(long, value_name = "MS", default_value_t = NODE_TIMEOUT_MS, value_parser = value_parser!(u64).range(500..=60_000))]
     pub(super) node_timeout: u64,
-    /// Stop the program this long after a fault, or after four times as long in all. If the verdict
-    /// needs its exit status, the run is repeated with four times the limit.
+    /// Give each node a loopback address of its own, and all nodes the same port, as in Kubernetes.
+    #[arg(long)]
+    pub(super) own_addresses: bool,
+    /// With --own-addresses: that port, such as 6379. By default the system chooses one.
+    #[arg(long, requires = "own_addresses", value_parser = value_parser!(u16).range(1..=i64::from(u16::MAX - BUS_OFFSET)))]
+    pub(super) port: Option<u16>,
+    /// A run fails if the program has not ended this long after a fault, or after four times as
+    /// long in all.
     #[arg(long, value_name = "SECONDS", default_value_t = TIME_LIMIT_S, value_parser = value_parser!(u64).range(1..=86_400))]
     pub(super) time_limit: u64,
     /// Keep the output, the requests and the logs in this directory, for each run that is not
@@ -77,11 +86,28 @@ pub struct Options {
     #[arg(long, conflicts_with = "program")]
     pub(super) cli: bool,
     /// A program of your own, with its arguments. In these, {source} stands for the address of that
-    /// node, {source-port} for its port and {source-id} for its id; likewise for each other NODE.
+    /// node, and {source-host}, {source-port} and {source-id} for its parts and its id; likewise for
+    /// each other NODE.
     /// There are also {slot}, {cli}, {dir}, {user} and {password}. The environment has them all, as
     /// SWEEP_SOURCE_ID and so on.
     #[arg(last = true)]
     pub(super) program: Vec<String>,
+}
+
+impl Options {
+    fn check_addresses(&self) -> io::Result<()> {
+        if self.own_addresses && !has_many_hosts() {
+            return Err(io::Error::other(
+                "--own-addresses needs all of 127.0.0.0/8 as loopback, as on Linux",
+            ));
+        }
+        let addresses = Addresses::new()?;
+        for port in self.port.into_iter().flat_map(|port| [port, port + BUS_OFFSET]) {
+            TcpListener::bind((addresses.host(1), port))
+                .map_err(|e| io::Error::other(format!("the nodes cannot listen on port {port}: {e}")))?;
+        }
+        Ok(())
+    }
 }
 
 fn parse_share(text: &str) -> Result<(u64, u64), &'static str> {
@@ -108,6 +134,7 @@ pub(super) struct Setting<'a> {
 impl<'a> Setting<'a> {
     /// Starts one node to learn what the server can do.
     pub(super) fn find(own: &Path, options: &'a Options) -> io::Result<Self> {
+        options.check_addresses()?;
         let named = |path: &Path, e| io::Error::other(format!("{}: {e}", path.display()));
         let path = options.server.as_deref().unwrap_or(own);
         let (server, cli) = match options.server {

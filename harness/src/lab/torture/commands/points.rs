@@ -21,7 +21,8 @@ const GREETINGS: &str = "auth hello ping select cluster-myid client-setinfo comm
 const OF_SERVERS: &str = "replconf psync sync restore-asking cluster-syncslots";
 /// These commands can delete keys at the node that gets them.
 const DESTROYING: &str = "cluster-reset cluster-replicate cluster-flushslot flushall flushdb del unlink";
-/// These commands or families change at most their connection. Any other one counts as a change.
+/// These commands or families change at most their connection. Any other one counts as a change,
+/// and so does SYNC, which makes a server fork.
 const READING: &str = "info cluster-nodes cluster-info cluster-countkeysinslot cluster-getkeysinslot config-get \
     cluster-slots cluster-shards cluster-links cluster-keyslot cluster-replicas cluster-slaves cluster-files \
     cluster-myshardid cluster-getslotmigrations cluster-migration-status cluster-count-failure-reports \
@@ -31,7 +32,7 @@ const READING: &str = "info cluster-nodes cluster-info cluster-countkeysinslot c
     lastsave multi exec discard watch unwatch asking readonly readwrite wait waitaof publish subscribe \
     unsubscribe scan keys randomkey exists type ttl pttl expiretime pexpiretime dump get mget getrange strlen \
     llen lrange scard smembers srandmember sscan hlen hget hgetall hrandfield hscan zcard zrange zscan xlen \
-    xrange eval_ro evalsha_ro fcall_ro replconf sync";
+    xrange eval_ro evalsha_ro fcall_ro replconf";
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Point {
@@ -143,7 +144,8 @@ impl Command {
     }
 
     pub(super) fn is_of_server(&self) -> bool {
-        is_among(OF_SERVERS, &self.name)
+        // `redis-cli --rdb` begins with this request. A replica names its port, or more abilities.
+        is_among(OF_SERVERS, &self.name) && self.text != "REPLCONF capa eof"
     }
 
     pub(super) fn changes(&self) -> bool {

@@ -31,6 +31,7 @@ pub(super) fn placeholders(
             _ => role,
         });
         all.push((format!("{name}-id"), nodes.id(role).into()));
+        all.push((format!("{name}-host"), nodes.host(role).to_string()));
         all.push((format!("{name}-port"), nodes.port(role).to_string()));
         all.push((name, nodes.address(role)));
     }
@@ -71,6 +72,8 @@ impl Running {
         writeln!(log, "$ {}", words.join(" "))?;
         let mut command = Command::new(program);
         command.args(arguments).process_group(0).env("XDG_STATE_HOME", nodes.cluster.dir());
+        // Otherwise redis-cli writes colours even into a file.
+        command.env("TERM", "dumb");
         // These passwords are meant for the user's real clusters.
         command.env_remove("REDISCLI_AUTH").env_remove("VALKEYCLI_AUTH");
         for (name, value) in values {

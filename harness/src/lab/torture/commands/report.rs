@@ -8,6 +8,7 @@ use super::judge::{Excuse, Failure, Seen, Verdict};
 use super::name;
 use super::options::{NODE_TIMEOUT_MS, Setting, TIME_LIMIT_S};
 use super::points::{Point, Request};
+use super::verdicts::{self, Conduct};
 use crate::admin::manager::{counted, quote};
 use crate::lab::torture::changes::Harm;
 
@@ -23,23 +24,24 @@ pub(super) struct Outcome {
     /// The request at which the fault has struck.
     held: Option<Request>,
     last_line: String,
-    was_stopped: bool,
+    conduct: Option<Conduct>,
+    has_refused: bool,
     has_succeeded: bool,
     attempts: u32,
 }
 
 impl Outcome {
     pub(super) fn new(case: &Case, verdict: Verdict, seen: Option<Seen>, attempts: u32) -> Self {
-        let was_stopped = seen.as_ref().is_some_and(Seen::was_stopped);
         let seen = seen.unwrap_or_default();
         Self {
             case: case.clone(),
             held: seen.struck.and_then(|it| seen.requests.get(it.position?).cloned()),
+            conduct: Conduct::of(&verdict, &seen),
+            has_refused: seen.has_refused(),
             has_succeeded: seen.has_succeeded(),
             requests: if case.strike.is_none() { seen.requests } else { Vec::new() },
             last_line: seen.last_line,
             verdict,
-            was_stopped,
             attempts,
         }
     }
@@ -47,7 +49,7 @@ impl Outcome {
     /// Returns its position in [`COLUMNS`].
     fn column(&self) -> usize {
         match self.verdict {
-            Verdict::Clean if !self.was_stopped => 0,
+            Verdict::Clean if !self.has_refused => 0,
             Verdict::Excused(_) => 1,
             Verdict::Clean => 2,
             Verdict::NotStruck => 3,
@@ -58,7 +60,7 @@ impl Outcome {
 
     fn headline(&self) -> String {
         match &self.verdict {
-            Verdict::Clean if self.was_stopped => "stopped at the time limit, with all keys".into(),
+            Verdict::Clean if self.has_refused => "refused, without a change".into(),
             Verdict::Clean if self.has_succeeded => "clean, with status 0".into(),
             Verdict::Clean => "clean, with an error".into(),
             Verdict::NotStruck => "not struck".into(),
@@ -77,6 +79,8 @@ impl Outcome {
                 (Harm::Back, "back after a deletion"),
                 (Harm::Unconfirmed, "without an acknowledged change"),
                 (Harm::Unreadable, "unreadable"),
+                (Harm::OtherValue, "with a value that no client has written"),
+                (Harm::OtherExpiry, "with another expiry"),
             ] {
                 let keys = Vec::from_iter(lost.iter().filter(|it| it.1 == harm));
                 lines
@@ -107,6 +111,11 @@ impl Failure {
         match self {
             Self::FalseSuccess => "the program ended with status 0, but writes are lost",
             Self::DestroyedLastCopy => "the program destroyed the last copy of keys, or waited for that",
+            Self::NeedlessLoss => "writes are lost, although no node has failed",
+            Self::Altered => "the program altered keys",
+            Self::IncompleteBackup => "the program ended with status 0, but its backup lacks writes",
+            Self::ShutOut => "an application can no longer log in at the master of its keys",
+            Self::Hangs => "the program did not end within its time limit",
             Self::FalsePlan => "the plan says SAFE, but writes are lost",
             Self::Refused => "the program refused or failed on a healthy cluster",
             Self::NotRepeatable => "the program was killed, and its repetition did not finish the change",
@@ -120,7 +129,7 @@ impl Excuse {
         match self {
             Self::Unconfirmed => "no replica had confirmed the lost writes",
             Self::AlsoWithoutProgram => "the same keys are lost without the program",
-            Self::Reported => "the program ended with an error",
+            Self::Reported => "a node failed and the program ended with an error",
             Self::AfterEnd => "the fault came after the end",
             Self::AfterLastLook => "the fault came after the last look at that node",
             Self::RequestOnItsWay => "the destroying request was on its way",
@@ -142,6 +151,8 @@ fn repeating(setting: &Setting<'_>, case: &Case) -> String {
         words.extend(path.iter().map(|path| format!("{flag} {}", quote(&path.to_string_lossy()))));
     }
     words.extend(options.cli.then(|| "--cli".into()));
+    words.extend(options.own_addresses.then(|| "--own-addresses".into()));
+    words.extend(options.port.map(|port| format!("--port {port}")));
     for (flag, value, usual) in [
         ("--node-timeout", options.node_timeout, NODE_TIMEOUT_MS),
         ("--time-limit", options.time_limit, TIME_LIMIT_S),
@@ -158,7 +169,7 @@ fn repeating(setting: &Setting<'_>, case: &Case) -> String {
     words.join(" ")
 }
 
-const COLUMNS: [&str; 6] = ["clean", "excused", "stopped", "not struck", "no result", "failed"];
+const COLUMNS: [&str; 6] = ["clean", "excused", "refused", "not struck", "no result", "failed"];
 
 /// What a sweep has found.
 #[derive(Debug)]
@@ -184,6 +195,10 @@ impl Report {
             }
             _ => (0, format!("0 of {runs} failed.")),
         };
+        if lines.last().is_some_and(|line| !line.is_empty()) {
+            lines.push(String::new());
+        }
+        lines.extend(verdicts::lines(&Vec::from_iter(outcomes.iter().map(|it| it.conduct))));
         lines.push(last);
         Self { lines, status }
     }
@@ -249,11 +264,10 @@ fn remarks(setting: &Setting<'_>, outcomes: &[Outcome]) -> Vec<String> {
             }
             _ => None,
         };
-        let stopped = outcome.was_stopped.then(|| "Stopped at the time limit".into());
         let repeated = (outcome.attempts > 1).then(|| {
             "Begun again, for lack of a result or a strike, or after a refusal on a busy machine".into()
         });
-        for remark in [of_verdict, stopped, repeated].into_iter().flatten() {
+        for remark in [of_verdict, repeated].into_iter().flatten() {
             *counts.entry(remark).or_default() += 1;
         }
     }
@@ -267,7 +281,7 @@ fn remarks(setting: &Setting<'_>, outcomes: &[Outcome]) -> Vec<String> {
     }
     let missing = Vec::from_iter(subjects(setting).1.into_iter().map(name));
     if !missing.is_empty() {
-        lines.push(format!("Not possible with this server or program: {}.", missing.join(", ")));
+        lines.push(format!("Not possible with this server, program or system: {}.", missing.join(", ")));
     }
     lines
 }

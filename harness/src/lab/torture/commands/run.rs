@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, Sender};
 use std::time::{Duration, Instant};
 
+use super::backups;
 use super::cases::Case;
 use super::faults::Fault;
 use super::judge::{Exclusions, Plan, Seen, Struck};
@@ -36,12 +37,12 @@ const PLAN_LIMIT: Duration = Duration::from_secs(300);
 /// The name and the text of each file that explains a run.
 pub(super) type Files = Vec<(String, Vec<u8>)>;
 
-pub(super) fn with_program(setting: &Setting<'_>, case: &Case, attempt: u32) -> (io::Result<Seen>, Files) {
-    let mut nodes = match Nodes::new(case.start) {
+pub(super) fn with_program(setting: &Setting<'_>, case: &Case) -> (io::Result<Seen>, Files) {
+    let mut nodes = match Nodes::new(case) {
         Ok(nodes) => nodes,
         Err(e) => return (Err(e), Files::new()),
     };
-    let limit = Duration::from_secs(setting.options.time_limit) * attempt.min(2).pow(2);
+    let limit = Duration::from_secs(setting.options.time_limit);
     let seen = observe(&mut nodes, setting, case, Some(limit));
     let files =
         if setting.options.keep.is_some() { collect_files(&nodes, seen.as_ref().ok()) } else { Files::new() };
@@ -49,7 +50,7 @@ pub(super) fn with_program(setting: &Setting<'_>, case: &Case, attempt: u32) -> 
 }
 
 pub(super) fn without_program(setting: &Setting<'_>, case: &Case) -> io::Result<Losses> {
-    Ok(observe(&mut Nodes::new(case.start)?, setting, case, None)?.losses)
+    Ok(observe(&mut Nodes::new(case)?, setting, case, None)?.losses)
 }
 
 /// Asks the tool for its plan, in a cluster like that of the case.
@@ -58,7 +59,7 @@ pub(super) fn ask_plan(setting: &Setting<'_>, case: &Case) -> io::Result<Plan> {
     else {
         return Ok(Plan::Missing);
     };
-    let mut nodes = Nodes::new(case.start)?;
+    let mut nodes = Nodes::new(case)?;
     prepare(&mut nodes, setting, case)?;
     let line = format!("{{tool}} plan {line} --json");
     let status = Running::of_line(&nodes, setting, case.start, &line, LOG)?.wait(PLAN_LIMIT)?;
@@ -100,7 +101,7 @@ fn observe(
         has_struck: &has_struck,
         programs: Vec::new(),
         pending: None,
-        seen: Seen::default(),
+        seen: Seen { may_refuse: !setting.tests_tool(), ..Seen::default() },
     };
     std::thread::scope(|scope| {
         let (writer, signals) = mpsc::channel();
@@ -158,7 +159,11 @@ impl Run<'_> {
                 if self.seen.struck.is_some()
                     && !matches!(self.case.fault(), Some(Fault::Killed | Fault::Second))
                 {
-                    until = until.min(Instant::now() + limit);
+                    let fault_ends = match self.pending {
+                        Some(Pending::Resume(_, due)) => due,
+                        _ => Instant::now(),
+                    };
+                    until = until.min(fault_ends + limit);
                 }
             }
             self.continue_fault()?;
@@ -191,6 +196,7 @@ impl Run<'_> {
     fn start_program(&mut self, rival: bool) -> io::Result<()> {
         let words = self.setting.words(self.case.subject, self.case.start).unwrap_or_default();
         let values = placeholders(self.nodes, self.setting, self.case.start, rival);
+        self.seen.last_start = self.nodes.tap.count();
         self.programs.push(Running::start(self.nodes, &words, &values, LOG)?);
         Ok(())
     }
@@ -275,7 +281,8 @@ impl Run<'_> {
 
     /// An overloaded machine lets nodes fail by itself. The program must not be blamed for that.
     fn require_calm(&self) -> io::Result<()> {
-        match self.nodes.count_failures()? > self.failures {
+        // Nodes that find each other again exchange their old suspicions.
+        match self.case.subject != Subject::FixAddresses && self.nodes.count_failures()? > self.failures {
             true => Err(io::Error::other("a node was declared failed without a fault")),
             false => Ok(()),
         }
@@ -294,12 +301,17 @@ impl Run<'_> {
             subject != Subject::Create && (subject != Subject::Restore || self.seen.has_succeeded());
         if has_keys {
             self.seen.losses = self.read_at_rest()?;
+            self.seen.shuts_client_out = !has_failed_node && self.case.start.shuts_client_out(self.nodes)?;
         }
         if has_program && !has_failed_node {
             let is_due = self.seen.has_succeeded() || self.case.fault() == Some(Fault::Killed);
             let limit = if is_due { 3 * self.setting.node_timeout() } else { Duration::ZERO };
             self.seen.is_done =
                 within(limit, || subject.is_done(self.nodes)) || subject.is_done(self.nodes)?;
+        }
+        if subject == Subject::Backup && self.seen.has_succeeded() {
+            let folder = self.nodes.cluster.dir().join(backups::FOLDER);
+            self.seen.unsaved = backups::unsaved(&folder, &self.setting.server, &self.keys)?;
         }
         if self.seen.losses.harms.is_empty() {
             return Ok(());
@@ -310,7 +322,12 @@ impl Run<'_> {
         self.seen.has_unlinked_former_master =
             info.is_some_and(|text| text.lines().any(|line| line == "master_link_down_since_seconds:-1"));
         let moves_keys = subject.moves_slot() || subject.repairs();
-        if has_program && moves_keys && self.setting.tests_tool() && !self.seen.has_succeeded() {
+        if has_program
+            && has_failed_node
+            && moves_keys
+            && self.setting.tests_tool()
+            && !self.seen.has_succeeded()
+        {
             // The tool's journal is a copy too, and its manual asks for this repair.
             let entry = name(self.nodes.answering().next().unwrap_or(Role::Third));
             let line = format!("{{tool}} cluster fix {{{entry}}} --yes");

@@ -5,11 +5,13 @@ use std::time::Duration;
 
 use clap::ValueEnum;
 
+use super::backups;
 use super::cases::Case;
+use super::healing::break_cluster;
 use super::keys::Keys;
 use super::nodes::Nodes;
 use super::nodes::Role::{
-    self, Former, New, NewReplica, Source, SourceReplica, Target, TargetReplica, Third,
+    self, Former, New, NewReplica, Source, SourceReplica, Spare, Target, TargetReplica, Third, ThirdReplica,
 };
 use super::options::{Jobs, Setting};
 use super::program::Running;
@@ -29,7 +31,9 @@ const PERMISSIONS: &str = "~* &slotproof:barrier &__redis__:invalidate +@read +@
     +cluster|countkeysinslot +cluster|getkeysinslot +cluster|setslot +cluster|setslotsrange +cluster|bumpepoch \
     +cluster|getslotmigrations +cluster|migrateslots +cluster|cancelslotmigrations +cluster|migration \
     +cluster|meet +cluster|replicate +cluster|failover +cluster|forget +cluster|reset +cluster|addslots \
-    +cluster|addslotsrange +cluster|delslots +cluster|set-config-epoch";
+    +cluster|addslotsrange +cluster|delslots +cluster|set-config-epoch +sync +replconf";
+/// The user of an application in [`Start::UnlikeUsers`].
+const APPLICATION: &str = "app";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub(super) enum Start {
@@ -47,6 +51,16 @@ pub(super) enum Start {
     UnlikeSettings,
     /// Only the masters have the user of an application.
     UnlikeUsers,
+    /// Only the masters have a user for monitoring, which may touch no key.
+    KeylessUser,
+    /// The source's replica has a login that no node accepts, but its link is still up.
+    StaleLogin,
+    /// The source's replica has restarted with such a login, and gets no link.
+    LockedOutReplica,
+    /// A second replica of the source has failed permanently, and is still a member.
+    DeadReplica,
+    /// A further master has no slots.
+    EmptyMaster,
     /// The program's user has only the permissions that the manual asks for.
     RestrictedUser,
     /// The source has restarted without keys, and its replica has not copied that yet.
@@ -66,12 +80,19 @@ pub(super) enum Start {
 impl Start {
     pub(super) fn fits(self, subject: Subject, setting: &Setting<'_>) -> bool {
         match self {
+            Self::Healthy | Self::DefaultFiles | Self::IdleTimeout | Self::KeylessUser => true,
+            // These repairs bring their own damage.
+            _ if subject.heals() => false,
             Self::RecentJob if setting.jobs.is_none() => false,
             Self::RestartedMaster
             | Self::ForgottenMaster
             | Self::RemovedMaster
             | Self::RecentFailover
             | Self::RecentJob
+            | Self::StaleLogin
+            | Self::LockedOutReplica
+            | Self::DeadReplica
+            | Self::EmptyMaster
             | Self::KilledReshard => subject != Subject::Create,
             _ => true,
         }
@@ -79,21 +100,26 @@ impl Start {
 
     /// Whether nothing in this state is a reason to refuse the command.
     pub(super) fn is_healthy_for(self, subject: Subject) -> bool {
-        use Subject::{AddMaster, AddReplica, DelMaster, DelReplica, Failover, Reshard, Restore};
+        use Subject::{AddMaster, AddReplica, Backup, DelMaster, DelReplica, Failover, Reshard, Restore};
         match self {
             Self::Healthy
             | Self::DefaultFiles
             | Self::IdleTimeout
             | Self::RestrictedUser
+            | Self::KeylessUser
+            | Self::EmptyMaster
             | Self::RecentFailover
             | Self::RecentJob => true,
             Self::ReplyLimit | Self::FullNode => {
-                matches!(subject, AddMaster | AddReplica | DelMaster | DelReplica | Failover)
+                matches!(subject, AddMaster | AddReplica | DelMaster | DelReplica | Failover | Backup)
             }
             Self::UnlikeSettings | Self::UnlikeUsers => {
                 subject.moves_slot()
                     || subject.repairs()
-                    || matches!(subject, AddMaster | DelMaster | DelReplica | Restore)
+                    || matches!(subject, AddMaster | DelMaster | DelReplica | Backup | Restore)
+            }
+            Self::StaleLogin | Self::LockedOutReplica | Self::DeadReplica => {
+                matches!(subject, AddMaster | AddReplica | DelMaster | DelReplica | Backup)
             }
             Self::KilledReshard => subject == Reshard || subject.repairs(),
             Self::RestartedMaster | Self::ForgottenMaster | Self::RemovedMaster => false,
@@ -104,10 +130,24 @@ impl Start {
         !matches!(self, Self::DefaultFiles | Self::RestartedMaster)
     }
 
+    pub(super) fn has_unlinked_replica(self) -> bool {
+        matches!(self, Self::RestartedMaster | Self::LockedOutReplica)
+    }
+
+    /// Returns the node that this state has besides those of the command.
+    fn further_role(self) -> Option<Role> {
+        match self {
+            Self::RemovedMaster | Self::DeadReplica => Some(Former),
+            Self::EmptyMaster => Some(Spare),
+            _ => None,
+        }
+    }
+
     /// Returns the directives of a node. A later one replaces an earlier one.
     pub(super) fn directives(self, role: Role) -> Vec<(&'static str, &'static str)> {
         let mut all = vec![
-            ("cluster-announce-ip", "127.0.0.1"),
+            // Otherwise the servers move a new replica to a master without one, and undo the change.
+            ("cluster-migration-barrier", "9"),
             ("repl-diskless-sync-delay", "0"),
             // A shard that is down must not hide the keys of the others from the judge.
             ("cluster-require-full-coverage", "no"),
@@ -150,16 +190,30 @@ impl Start {
                 connection.call(&["ACL", "SETUSER", self.user(), permission])?;
             }
         } else if self == Self::UnlikeUsers && matches!(role, Source | Target | Third) {
-            node.ask(&format!("ACL SETUSER app on >{PASSWORD} ~* +@all"))?;
+            node.ask(&format!("ACL SETUSER {APPLICATION} on >{PASSWORD} ~* +@all"))?;
+        } else if self == Self::KeylessUser && matches!(role, Source | Target | Third) {
+            node.ask(&format!("ACL SETUSER monitor on >{PASSWORD} +info +ping"))?;
         }
         Ok(())
+    }
+
+    /// Whether a master with slots refuses the login of an application.
+    pub(super) fn shuts_client_out(self, nodes: &Nodes) -> io::Result<bool> {
+        for role in nodes.answering().filter(|_| self == Self::UnlikeUsers) {
+            let node = nodes.node(role);
+            let has_slots = node.owners()?.iter().any(|(_, owner)| owner == nodes.id(role));
+            if has_slots && node.connect()?.call(&["AUTH", APPLICATION, PASSWORD])?.ok().is_err() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 }
 
 /// Starts the nodes of a case, writes its keys, and brings the cluster into its first state.
 pub(super) fn prepare(nodes: &mut Nodes, setting: &Setting<'_>, case: &Case) -> io::Result<Keys> {
-    let former = (case.start == Start::RemovedMaster).then_some(Former);
-    for role in case.subject.roles().into_iter().chain(former) {
+    std::fs::create_dir(nodes.cluster.dir().join(backups::FOLDER))?;
+    for role in case.subject.roles().into_iter().chain(case.start.further_role()) {
         nodes.add(setting, role)?;
     }
     let mut keys = Keys::new(case);
@@ -170,9 +224,7 @@ pub(super) fn prepare(nodes: &mut Nodes, setting: &Setting<'_>, case: &Case) -> 
             back_up_and_empty(nodes, setting)?;
         }
         if case.start == Start::DefaultFiles {
-            nodes
-                .roles()
-                .try_for_each(|role| wait("a snapshot", || nodes.node(role).ask("SAVE").map(|_| true)))?;
+            save_all(nodes)?;
         }
         keys.overwrite(nodes)?;
     }
@@ -182,7 +234,12 @@ pub(super) fn prepare(nodes: &mut Nodes, setting: &Setting<'_>, case: &Case) -> 
         keys.move_some(nodes)?;
     }
     damage(nodes, case.start)?;
+    break_cluster(nodes, setting, case.subject)?;
     Ok(keys)
+}
+
+pub(super) fn save_all(nodes: &Nodes) -> io::Result<()> {
+    nodes.roles().try_for_each(|role| wait("a snapshot", || nodes.node(role).ask("SAVE").map(|_| true)))
 }
 
 fn form(nodes: &mut Nodes, setting: &Setting<'_>, case: &Case) -> io::Result<()> {
@@ -200,7 +257,7 @@ fn form(nodes: &mut Nodes, setting: &Setting<'_>, case: &Case) -> io::Result<()>
     for (at, member) in members.iter().enumerate() {
         nodes.node(*member).ask(&format!("CLUSTER SET-CONFIG-EPOCH {}", members.len() - at))?;
         for peer in &members[..at] {
-            nodes.node(*member).ask(&format!("CLUSTER MEET 127.0.0.1 {}", nodes.port(*peer)))?;
+            nodes.node(*member).ask(&format!("CLUSTER MEET {} {}", nodes.host(*peer), nodes.port(*peer)))?;
         }
     }
     wait("the nodes to meet", || all_know(nodes, &members, &[]))?;
@@ -220,6 +277,9 @@ fn form(nodes: &mut Nodes, setting: &Setting<'_>, case: &Case) -> io::Result<()>
         members.retain(|it| *it != Former);
         forget(nodes, &members, Former)?;
         nodes.revive(Former)?;
+    }
+    if case.start == Start::DeadReplica {
+        nodes.kill_and_await_failure(Former)?;
     }
     if case.start == Start::RecentJob {
         match setting.jobs {
@@ -242,6 +302,7 @@ fn replicas(members: &[Role], first: Role) -> Vec<(Role, Role)> {
         (SourceReplica, first),
         (Former, first),
         (TargetReplica, Target),
+        (ThirdReplica, Third),
         (NewReplica, New),
     ];
     all.into_iter().filter(|(replica, _)| *replica != first && members.contains(replica)).collect()
@@ -305,6 +366,21 @@ fn damage(nodes: &mut Nodes, start: Start) -> io::Result<()> {
     match start {
         Start::ReplyLimit => limit_replies(nodes, "normal 200000 0 0"),
         Start::FullNode => fill_memory(nodes, Target),
+        Start::StaleLogin | Start::LockedOutReplica => {
+            nodes.node_mut(SourceReplica).set("masteruser", "retired")?;
+            nodes.node_mut(SourceReplica).set("masterauth", PASSWORD)?;
+            if start == Start::LockedOutReplica {
+                nodes.kill(SourceReplica)?;
+                nodes.start_and_identify(SourceReplica)?;
+                wait("the restarted replica", || {
+                    all(&[Source, Target, Third, SourceReplica], |it| {
+                        let view = nodes.node(it).view()?;
+                        Ok(view.iter().all(|it| it.link == "connected" && !it.flags.contains("fail")))
+                    })
+                })?;
+            }
+            Ok(())
+        }
         Start::RestartedMaster => {
             nodes.kill(Source)?;
             nodes.node_mut(Source).set_for_starts("repl-diskless-sync-delay", "3600");
@@ -342,7 +418,7 @@ fn all(members: &[Role], fact: impl Fn(Role) -> io::Result<bool>) -> io::Result<
     members.iter().try_fold(true, |all, member| Ok(all && fact(*member)?))
 }
 
-fn wait(what: &str, fact: impl Fn() -> io::Result<bool>) -> io::Result<()> {
+pub(super) fn wait(what: &str, fact: impl Fn() -> io::Result<bool>) -> io::Result<()> {
     match within(Duration::from_secs(40), &fact) || fact()? {
         true => Ok(()),
         false => Err(io::Error::other(format!("the setup has waited in vain for {what}"))),

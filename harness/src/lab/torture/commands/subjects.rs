@@ -4,8 +4,11 @@ use std::io;
 
 use clap::ValueEnum;
 
+use super::healing::is_healed;
 use super::nodes::Nodes;
-use super::nodes::Role::{self, New, NewReplica, Source, SourceReplica, Target, TargetReplica, Third};
+use super::nodes::Role::{
+    self, New, NewReplica, Source, SourceReplica, Target, TargetReplica, Third, ThirdReplica,
+};
 use crate::lab::cluster::Seen;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
@@ -30,10 +33,22 @@ pub(super) enum Subject {
     Fix,
     /// The same slot is closed by `plan fix --yes`.
     PlanFix,
+    /// All nodes have restarted at other addresses, and are introduced again.
+    FixAddresses,
+    /// The source's replica has come back without its files, and takes the place of its old id.
+    FixRecreated,
+    /// The target has no replica, and gets the new node.
+    FixReplica,
+    /// One of three hosts has two masters, and one has a whole shard. The roles are spread.
+    FixSpread,
+    /// All nodes have restarted with their keys but without nodes.conf, and become a cluster again.
+    FixConf,
     /// The source's replica replaces the source.
     Failover,
     /// The new node takes the place of the source.
     Replace,
+    /// The keys are saved as RDB files in {dir}/backup.
+    Backup,
     /// An empty cluster gets the keys of the backup in {dir}/backup.
     Restore,
     /// Any change by a program of your own. Only the keys and the exit status are judged.
@@ -61,6 +76,11 @@ impl Subject {
                  --threshold 0.001 --accept-crashes --yes"
             }
             Self::Fix | Self::PlanFix => "fix {third} --yes",
+            Self::FixAddresses | Self::FixRecreated | Self::FixSpread | Self::FixConf => {
+                "fix {third} {target} {source} {source-replica} {target-replica} {third-replica} --yes"
+            }
+            Self::FixReplica => "fix {third} {target} {source} {source-replica} {new} {third-replica} --yes",
+            Self::Backup => "backup {third} {dir}/backup",
             Self::Failover => "failover {source-replica}",
             Self::Replace => "replace {source} {new} --accept-crashes --yes",
             Self::Restore => "restore {third} {dir}/backup",
@@ -73,7 +93,7 @@ impl Subject {
             Self::Create => {
                 "create {source} {target} {third} {source-replica} {target-replica} {new} --cluster-replicas 1"
             }
-            Self::AddMaster | Self::DelReplica | Self::DelMaster => self.line_of_tool()?,
+            Self::AddMaster | Self::DelReplica | Self::DelMaster | Self::Backup => self.line_of_tool()?,
             Self::AddReplica => "add-node {new} {third} --cluster-slave --cluster-master-id {source-id}",
             Self::Reshard => {
                 "reshard {third} --cluster-from {source-id} --cluster-to {target-id} --cluster-slots 1"
@@ -89,15 +109,28 @@ impl Subject {
 
     /// Whether `slotproof plan` has a verdict about crashes during this command.
     pub(super) fn has_plan(self) -> bool {
-        !matches!(self, Self::Create | Self::Fix | Self::PlanFix | Self::Restore | Self::Other)
+        !self.repairs()
+            && !self.heals()
+            && !matches!(self, Self::Create | Self::Backup | Self::Restore | Self::Other)
     }
 
     pub(super) fn moves_slot(self) -> bool {
         matches!(self, Self::Reshard | Self::ReshardAtomic | Self::Rebalance)
     }
 
+    /// Whether it closes an open slot.
     pub(super) fn repairs(self) -> bool {
         matches!(self, Self::Fix | Self::PlanFix)
+    }
+
+    /// Whether it repairs members or addresses.
+    pub(super) fn heals(self) -> bool {
+        self.begins_down() || matches!(self, Self::FixRecreated | Self::FixReplica | Self::FixSpread)
+    }
+
+    /// Whether no client can read a key before the command.
+    pub(super) fn begins_down(self) -> bool {
+        matches!(self, Self::FixAddresses | Self::FixConf)
     }
 
     pub(super) fn roles(self) -> Vec<Role> {
@@ -106,6 +139,8 @@ impl Subject {
             Self::AddMaster | Self::AddReplica | Self::Replace => &[New],
             Self::DelMaster => &[New, NewReplica],
             Self::DelReplica | Self::Failover => &[],
+            Self::FixReplica => &[ThirdReplica, New],
+            _ if self.heals() => &[TargetReplica, ThirdReplica],
             _ => &[TargetReplica],
         };
         [&[Third, Target, Source, SourceReplica], further].concat()
@@ -114,8 +149,10 @@ impl Subject {
     /// Returns the node that the command is about, besides the source.
     pub(super) fn partner(self) -> Role {
         match self {
-            Self::AddMaster | Self::AddReplica | Self::DelMaster | Self::Replace => New,
-            Self::DelReplica | Self::Failover => SourceReplica,
+            Self::AddMaster | Self::AddReplica | Self::DelMaster | Self::Replace | Self::FixReplica => New,
+            Self::DelReplica | Self::Failover | Self::FixRecreated | Self::FixSpread | Self::FixConf => {
+                SourceReplica
+            }
             _ => Target,
         }
     }
@@ -143,7 +180,10 @@ impl Subject {
             Self::Fix | Self::PlanFix => is_covered && is_closed,
             Self::Failover => owns(SourceReplica),
             Self::Replace => line(New).is_some() && line(Source).is_none(),
-            Self::Restore | Self::Other => true,
+            Self::FixAddresses | Self::FixRecreated | Self::FixReplica | Self::FixSpread | Self::FixConf => {
+                is_healed(nodes)?
+            }
+            Self::Backup | Self::Restore | Self::Other => true,
         })
     }
 }

@@ -2,6 +2,7 @@
 //! run lets them pass. A close by either side closes the other side too.
 
 use std::io;
+use std::net::SocketAddrV4;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::sync::{Arc, Mutex, Weak};
@@ -49,11 +50,11 @@ struct Recording {
 }
 
 impl Tap {
-    /// Lets a proxy forward to the node at `port`.
-    pub(super) fn attach(self: &Arc<Self>, proxy: Proxy, node: Role, port: u16) -> Proxy {
+    /// Lets a proxy forward to the node at `address`.
+    pub(super) fn attach(self: &Arc<Self>, proxy: Proxy, node: Role, address: SocketAddrV4) -> Proxy {
         let tap = Arc::clone(self);
         proxy.serve(move |near| {
-            let Ok(pair) = Pair::new(near, port) else { return };
+            let Ok(pair) = Pair::to(near, address) else { return };
             let link = Arc::new(Link {
                 tap: Arc::clone(&tap),
                 node,

@@ -1,0 +1,65 @@
+//! Harmless work that a release did still works. A release and this tool run each command from each
+//! start of the sweep. This tool may fail only where the release fails, loses a key or shuts a client out.
+
+use std::collections::BTreeMap;
+use std::io;
+
+use slotproof::lab::cluster::Program;
+
+use super::{swept, wrapper};
+use crate::seed::seed_or;
+use crate::support::{redis_8, slotproof, tool, valkey};
+
+const RELEASED: &str = "--commands create,add-master,add-replica,del-replica,del-master,reshard,\
+    reshard-atomic,rebalance,fix,plan-fix,failover,replace,backup,restore";
+const HARMLESS: &str = "clean, with status 0";
+
+/// Returns the outcome of each run of one build.
+fn outcomes(server: &Program, cases: &str, build: &str) -> io::Result<BTreeMap<String, String>> {
+    let out = swept(server, cases, &["--no-faults", "--verbose", "--tool", build])?;
+    assert!(matches!(out.status.code(), Some(0 | 1)) && !out.stdout.contains("NO RESULT"), "{}", out.text());
+    let numbered = out.stderr.lines().filter(|line| line.starts_with(char::is_numeric));
+    let runs = numbered.filter_map(|line| line.split_once(' ')?.1.split_once(", no fault: "));
+    Ok(runs.map(|(case, outcome)| (case.into(), outcome.into())).collect())
+}
+
+fn new_failures(server: &Program, cases: &str, old: &str, new: &str) -> io::Result<Vec<String>> {
+    let (old, new) = (outcomes(server, cases, old)?, outcomes(server, cases, new)?);
+    assert!(old.keys().eq(new.keys()) && old.values().any(|it| it == HARMLESS), "{old:#?} {new:#?}");
+    let worse = new.iter().filter(|(case, outcome)| old[*case] == HARMLESS && *outcome != HARMLESS);
+    Ok(worse.map(|(case, outcome)| format!("{case}: {outcome}")).collect())
+}
+
+/// The seed chooses the server.
+fn compare_with(variable: &str) -> io::Result<()> {
+    let release = std::env::var(variable).unwrap_or_else(|_| {
+        panic!("set {variable} to the path of that tool; scripts/build-releases makes it")
+    });
+    let server = [valkey, redis_8, slotproof][(seed_or(0) % 3) as usize]();
+    let failures = new_failures(&server, RELEASED, &release, &tool().to_string_lossy())?;
+    assert!(failures.is_empty(), "{release} does these without harm on {server:?}: {failures:#?}");
+    Ok(())
+}
+
+#[test]
+#[ignore = "long: 1500 s, needs the releases"]
+fn the_harmless_work_of_3b75ccbe_still_works() -> io::Result<()> {
+    compare_with("SLOTPROOF_RELEASE_3B75CCBE")
+}
+
+#[test]
+#[ignore = "long: 1500 s, needs the releases"]
+fn the_harmless_work_of_84a72863_still_works() -> io::Result<()> {
+    compare_with("SLOTPROOF_RELEASE_84A72863")
+}
+
+#[test]
+#[ignore = "needs redis-server"]
+fn a_new_refusal_counts_unless_the_old_tool_did_harm() -> io::Result<()> {
+    let (_old_dir, careless) = wrapper(r#"exec "$tool" "$@" --discard-last-copy"#)?;
+    let (_new_dir, refusing) = wrapper("exit 1")?;
+    let cases = "--commands del-replica --starts killed-reshard,restarted-master";
+    let failures = new_failures(&Program::Redis, cases, &careless, &refusing)?;
+    assert_eq!(failures, ["del-replica, killed-reshard: refused, without a change"]);
+    Ok(())
+}
