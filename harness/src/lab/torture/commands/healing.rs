@@ -36,6 +36,8 @@ pub(super) fn break_cluster(nodes: &mut Nodes, setting: &Setting<'_>, subject: S
         }
         Subject::FixConf => all.into_iter().try_for_each(|it| {
             fs::remove_file(nodes.node(it).dir.join("nodes.conf"))?;
+            // Without this default, each copy of a shard would accept writes on its own.
+            nodes.node_mut(it).set_for_starts("cluster-require-full-coverage", "yes");
             nodes.start_and_identify(it)
         }),
         Subject::FixRecreated => {
