@@ -7,9 +7,10 @@ use std::{fs, io};
 use super::nodes::Nodes;
 use super::nodes::Role::{self, Source, SourceReplica, Target, Third, ThirdReplica};
 use super::options::Setting;
-use super::starts::{save_all, wait};
+use super::starts::{self, save_all, wait};
 use super::subjects::Subject;
 use crate::lab::torture::role;
+use crate::lab::torture::rounds::within;
 
 /// Returns the host of a node before [`Subject::FixSpread`]. One host has two masters, and one a
 /// whole shard.
@@ -32,7 +33,10 @@ pub(super) fn break_cluster(nodes: &mut Nodes, setting: &Setting<'_>, subject: S
         Subject::FixAddresses => {
             all.iter().try_for_each(|it| nodes.relocate(setting, *it))?;
             let suspects = |it| Ok(nodes.text(it, "CLUSTER NODES")?.matches("fail").count() == all.len() - 1);
-            all.iter().try_for_each(|it| wait("a node to miss its peers", || suspects(*it)))
+            // A Slotproof node that finds no peer stays out of the cluster, and suspects none.
+            within(3 * setting.node_timeout(), || starts::all(&all, suspects));
+            let is_down = |it| Ok(nodes.node(it).info("cluster_state")? == "fail");
+            wait("the nodes to miss their peers", || starts::all(&all, is_down))
         }
         Subject::FixConf => all.into_iter().try_for_each(|it| {
             fs::remove_file(nodes.node(it).dir.join("nodes.conf"))?;

@@ -414,7 +414,7 @@ pub(super) fn fill_memory(nodes: &Nodes, role: Role) -> io::Result<()> {
     nodes.node(role).ask("CONFIG SET maxmemory-policy noeviction maxmemory 1").map(drop)
 }
 
-fn all(members: &[Role], fact: impl Fn(Role) -> io::Result<bool>) -> io::Result<bool> {
+pub(super) fn all(members: &[Role], fact: impl Fn(Role) -> io::Result<bool>) -> io::Result<bool> {
     members.iter().try_fold(true, |all, member| Ok(all && fact(*member)?))
 }
 
