@@ -83,6 +83,8 @@ impl Start {
             Self::Healthy | Self::DefaultFiles | Self::IdleTimeout | Self::KeylessUser => true,
             // These repairs bring their own damage.
             _ if subject.heals() => false,
+            // This state lasts only because the master sends no dump, so no backup could end.
+            Self::RestartedMaster if subject == Subject::Backup => false,
             Self::RecentJob if setting.jobs.is_none() => false,
             Self::RestartedMaster
             | Self::ForgottenMaster
