@@ -252,6 +252,8 @@ fn data_beyond_the_memory_is_refused() -> io::Result<()> {
     for (file, bytes, text) in [
         ("string.rdb", file(b"\0\x01k", compressed(1_000_000)), "exceeds a limit"),
         ("request.rdb", file(b"\0\x01k", compressed(60_000)), "in one piece"),
+        ("field.rdb", file(b"\x04\x01k\x01", compressed(36_000).repeat(2)), "in one piece"),
+        ("short.rdb", file(b"\x01\x01k\x80\0\x10\0\0", b"\x01x".repeat(1 << 20)), "exceeds a limit"),
         ("element.rdb", file(b"\x01\x01k\x01", compressed(1_000_000)), "exceeds a limit"),
         ("list.rdb", file(b"\x01\x01k\x3f", compressed(20_000).repeat(63)), "exceeds a limit"),
         ("key.rdb", file(b"\0", [compressed(1_000_000), vec![0]].concat()), "exceeds a limit"),

@@ -103,7 +103,7 @@ impl<'d> Contents<'d> {
             identity = crc64(identity, sum.as_bytes());
             seals.push(seal);
         }
-        let max_request = memory::max_request();
+        let (max_value, max_request) = (memory::max_value(), memory::max_request());
         let mut needs = Needs { slot_bytes: vec![0; SLOTS.into()], ..Needs::default() };
         let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as i64;
         let mut libraries = BTreeMap::new();
@@ -115,7 +115,7 @@ impl<'d> Contents<'d> {
             let summary = file::read(directory, shard, &slots, &mut meter, &mut |database, batch| {
                 batch.iter().for_each(|it| _ = own.insert(Slot::new(it.slot as u16)));
                 batch.iter().filter(|it| !it.has_expired(now_ms)).for_each(|it| needs.add(database, it));
-                batch.iter().try_for_each(|it| fits_into_requests(it, max_request))
+                batch.iter().try_for_each(|it| fits_into_memory(it, max_value, max_request))
             });
             let summary = summary.map_err(|e| match (e.kind(), seal) {
                 (io::ErrorKind::InvalidData, Seal::Wrong) => {
@@ -165,15 +165,17 @@ impl<'d> Contents<'d> {
     }
 }
 
-fn fits_into_requests(entry: &Entry, max_request: usize) -> io::Result<()> {
-    if entry.request_bytes() <= max_request {
+/// Fails if the tool could read a value, but could not write and compare it.
+fn fits_into_memory(entry: &Entry, max_value: usize, max_request: usize) -> io::Result<()> {
+    let needs = [(entry.bytes, "", max_value), (entry.request_bytes(), " in one piece", max_request)];
+    let Some((size, how, limit)) = needs.into_iter().find(|(size, _, limit)| size > limit) else {
         return Ok(());
-    }
+    };
     Err(failed(format!(
-        "the key {} has {} in one piece. That exceeds a limit of {}, a tenth of the memory that this process may use",
+        "the key {} takes {}{how}. That exceeds a limit of {}, which grows with the memory that this process may use",
         key_name(&entry.key),
-        bytes(entry.request_bytes() as u64),
-        bytes(max_request as u64)
+        bytes(size as u64),
+        bytes(limit as u64)
     )))
 }
 

@@ -126,7 +126,11 @@ impl Entry {
 
     /// Returns the size of the greatest part that one request has to carry whole.
     pub(super) fn request_bytes(&self) -> usize {
-        if matches!(self.value(), ValueRef::Stream(_)) { self.bytes } else { self.longest }
+        match self.value() {
+            ValueRef::Stream(_) => self.bytes,
+            ValueRef::Hash(_) => self.bytes.min(2 * self.longest),
+            _ => self.longest,
+        }
     }
 
     pub(super) fn has_expiring_fields(&self) -> bool {
