@@ -126,13 +126,13 @@ fn copies_of_valkey_come_back() -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "needs Redis 8.8"]
+#[ignore = "long: 10 s, needs Redis 8.8"]
 fn copies_of_redis_8_come_back() -> io::Result<()> {
     each_way_restores_what_a_server_loads(&redis_8(), &beside(&redis_8(), "redis-cli"))
 }
 
 #[test]
-#[ignore = "needs redis-server 7.0"]
+#[ignore = "long: 15 s, needs redis-server 7.0"]
 fn copies_of_slotproof_come_back() -> io::Result<()> {
     each_way_restores_what_a_server_loads(&slotproof(), Path::new("redis-cli"))
 }
