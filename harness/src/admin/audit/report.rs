@@ -12,7 +12,7 @@ use super::meanings;
 use super::remedy::Remedy;
 use super::severity::Severity;
 use crate::admin::manager::shell::quote;
-use crate::admin::manager::{SavedViews, Survey, counted};
+use crate::admin::manager::{Event, EventKind, SavedViews, Survey, counted};
 use crate::report::check::property_in_words;
 use crate::text::wrapped_under;
 
@@ -99,11 +99,12 @@ impl Finding {
     }
 
     /// Describes it in one line, with what to do.
-    pub(crate) fn brief(&self) -> String {
+    pub(crate) fn brief(&self) -> Event {
         let first = self.details.first().cloned().unwrap_or_default();
         let advice =
             if first.command().is_none() { format!(" To do: {}.", self.remedy) } else { String::new() };
-        format!("[{}] {}{advice}", self.label(), first.line(self.kind, self.count.saturating_sub(1)))
+        let kind = if self.level == Level::Fault { EventKind::Fault } else { EventKind::Risk };
+        Event::new(kind, format!("{}{advice}", first.line(self.kind, self.count.saturating_sub(1))))
     }
 
     fn label(&self) -> &'static str {

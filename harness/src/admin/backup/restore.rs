@@ -87,7 +87,7 @@ pub fn restore(
             fill(console, &survey, &contents, &mut target, options.keep_existing).map_err(unfinished)?;
         layout.is_unchanged(&survey).map_err(unfinished)?;
         for absent in &survey.absent {
-            console.say(format_args!("[WARNING] A node has not got the keys: {}.", absent.why));
+            console.warn(format_args!("A node has not got the keys: {}.", absent.why));
         }
         if found.expired > 0 {
             console.say(format_args!("Expired since the backup: {}.", counted(found.expired, "key")));
@@ -96,7 +96,7 @@ pub fn restore(
             [(found.different, "have another value, which stays"), (found.missing, "were deleted meanwhile")]
         {
             if keys > 0 {
-                console.say(format_args!("[WARNING] Keys of the backup that {fate}: {keys}."));
+                console.warn(format_args!("Keys of the backup that {fate}: {keys}."));
             }
         }
         let (keys, masters) = (counted(found.equal, "key"), counted(target.masters.len(), "master"));

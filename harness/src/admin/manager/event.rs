@@ -48,6 +48,10 @@ pub enum EventKind {
     Warning,
     /// Something is wrong with the cluster.
     Problem,
+    /// A finding of the audit that is a problem.
+    Fault,
+    /// A finding of the audit that is a risk.
+    Risk,
     /// A member of the cluster.
     Node,
     /// The number of keys of a master.
@@ -108,6 +112,8 @@ impl fmt::Display for Event {
             EventKind::Ok => "[OK] ",
             EventKind::Warning => "[WARNING] ",
             EventKind::Problem => "[ERR] ",
+            EventKind::Fault => "[PROBLEM] ",
+            EventKind::Risk => "[RISK] ",
             _ => "",
         };
         write!(f, "{mark}{}", self.text)

@@ -158,8 +158,7 @@ fn is_at(seen: &Seen, address: &Address) -> bool {
 
 fn meet(console: &mut dyn Console, viewer: &mut Member, id: &NodeId, address: &Address) -> io::Result<()> {
     let Address { ip, port, cport, .. } = address;
-    console
-        .say(format_args!(">>> Send CLUSTER MEET to node {}: {id} runs at {ip}:{port}.", viewer.address()));
+    console.step(format_args!("Send CLUSTER MEET to node {}: {id} runs at {ip}:{port}.", viewer.address()));
     viewer.peer.command(&["CLUSTER", "MEET", ip, &port.to_string(), &cport.to_string()])
 }
 

@@ -92,8 +92,8 @@ pub(crate) fn let_in(console: &mut dyn Console, entry: &str, access: &Access, ye
         };
         let new: Vec<&Outsider> = outsiders.iter().filter(is_new).collect();
         for it in &new {
-            console.say(format_args!(
-                "[ERR] {} stays out of the cluster. It says: \"{}\".",
+            console.problem(format_args!(
+                "{} stays out of the cluster. It says: \"{}\".",
                 it.address(),
                 it.reason
             ));
@@ -110,7 +110,7 @@ pub(crate) fn let_in(console: &mut dyn Console, entry: &str, access: &Access, ye
             }
         }
         for it in new {
-            console.say(format_args!(">>> Letting {} in: CONFIG SET {ASKS_PEERS} no", it.address()));
+            console.step(format_args!("Letting {} in: CONFIG SET {ASKS_PEERS} no", it.address()));
             it.set_asks_peers(access, "no")?;
             admitted.insert(it.address(), it.clone());
         }

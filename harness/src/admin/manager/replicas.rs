@@ -111,7 +111,7 @@ pub(crate) fn lasting_marks(survey: &Survey) -> io::Result<Vec<StaleMarks>> {
 /// When a master refuses, or a slot stays open.
 pub(crate) fn close_stale_marks(console: &mut dyn Console, survey: &mut Survey) -> io::Result<()> {
     for marks in lasting_marks(survey)? {
-        console.say(format_args!(">>> Sending CLUSTER SETSLOT STABLE, because {}.", marks.text));
+        console.step(format_args!("Sending CLUSTER SETSLOT STABLE, because {}.", marks.text));
         not_explored(console, "closing slots at a replica");
         for slot in marks.slots {
             survey.peer(&marks.master)?.command(&["CLUSTER", "SETSLOT", &slot.to_string(), "STABLE"])?;
@@ -128,7 +128,7 @@ pub(crate) fn close_stale_marks(console: &mut dyn Console, survey: &mut Survey) 
 /// Prints the slots that are open only at replicas, and returns whether there are any.
 pub(super) fn report_marks(console: &mut dyn Console, survey: &Survey) -> io::Result<bool> {
     let all = lasting_marks(survey)?;
-    all.iter().for_each(|marks| console.say(format_args!("[WARNING] The {}.", marks.text)));
+    all.iter().for_each(|marks| console.warn(format_args!("The {}.", marks.text)));
     Ok(!all.is_empty())
 }
 
@@ -143,12 +143,10 @@ pub(super) fn report_links(console: &mut dyn Console, survey: &mut Survey) -> Op
         match (readings.get(&replica).and_then(Reading::link), refused_login(survey, replica, master)) {
             // A replica whose SYNC is refused shows a transfer during each attempt.
             (Some(Link::Down | Link::Copying), Some(why)) => {
-                console.say(format_args!("[ERR] The replica {name} cannot copy its master: {why}."));
+                console.problem(format_args!("The replica {name} cannot copy its master: {why}."));
                 remedy = Some("Give each replica a masterauth and a masteruser that its master accepts");
             }
-            (_, Some(why)) => {
-                console.say(format_args!("[WARNING] The replica {name} cannot connect again: {why}."))
-            }
+            (_, Some(why)) => console.warn(format_args!("The replica {name} cannot connect again: {why}.")),
             (Some(Link::Down), None) => {
                 console.say(format_args!("The replica {name} has no link to its master at the moment."))
             }
@@ -156,7 +154,7 @@ pub(super) fn report_links(console: &mut dyn Console, survey: &mut Survey) -> Op
         }
     }
     for survivor in survivors(survey, |id| readings.get(id)) {
-        console.say(format_args!("[WARNING] The replica {}.", survivor.text));
+        console.warn(format_args!("The replica {}.", survivor.text));
         // A shard without a master fails the check anyway, and has its own remedy.
         if survivor.sign != LastCopy::NoMaster {
             remedy = Some(RESCUE);

@@ -19,8 +19,8 @@ pub(crate) fn introduce(
 ) -> io::Result<()> {
     for (who, whom) in strangers {
         let address = survey.called(whom);
-        console.say(format_args!(
-            ">>> Send CLUSTER MEET to node {}: it does not know {address}.",
+        console.step(format_args!(
+            "Send CLUSTER MEET to node {}: it does not know {address}.",
             survey.called(who)
         ));
         meet(survey, who, whom)?;

@@ -28,7 +28,7 @@ const BAN: &str = "A node is ignored for a minute after del-node or CLUSTER FORG
 /// When the cluster has faults, the node is not empty, or it does not join.
 pub fn add_node(console: &mut dyn Console, wanted: &Add, access: &Access) -> io::Result<()> {
     let (node, entry) = (&wanted.node, &wanted.entry);
-    console.say(format_args!(">>> Adding node {node} to cluster {entry}"));
+    console.step(format_args!("Adding node {node} to cluster {entry}"));
     change(console, |console, run| add(console, run, wanted, access))
 }
 
@@ -76,7 +76,7 @@ fn add(console: &mut dyn Console, run: &mut Run, wanted: &Add, access: &Access) 
     if host.is_some() {
         survey.members.push(Member::at(node, access)?);
     } else {
-        console.say(format_args!(">>> {node} is part of this cluster already."));
+        console.step(format_args!("{node} is part of this cluster already."));
         outlast_bans(&survey, new.id)?;
     }
     readiness::Needs::of_steps(&steps).require(&mut survey)?;
@@ -101,7 +101,7 @@ pub(super) fn send(
             Step::Meet(..) => meet(console, survey, new, other, has_functions)?,
             Step::AwaitEpoch(..) => await_epoch(survey, new, other)?,
             _ => {
-                console.detail(format_args!(">>> Configure node as replica of {}.", survey.called(&other)));
+                console.step_detail(format_args!("Configure node as replica of {}.", survey.called(&other)));
                 destroy::send(survey, *step, Consent::Spare)?;
             }
         }
@@ -154,7 +154,7 @@ fn meet(
     if !has_functions {
         functions(console, survey, &mut new.peer)?;
     }
-    console.detail(format_args!(">>> Send CLUSTER MEET to node {node} to make it join the cluster."));
+    console.step_detail(format_args!("Send CLUSTER MEET to node {node} to make it join the cluster."));
     let (ip, port) = survey.peer(&host)?.for_meet()?;
     new.peer.command(&["CLUSTER", "MEET", &ip, &port.to_string(), &bus_port(survey, &host).to_string()])?;
     // Older servers do not show their blacklist, and learn of the node when it ends.
@@ -186,7 +186,7 @@ fn functions(console: &mut dyn Console, survey: &mut Survey, fresh: &mut Peer) -
     if dump.len() <= 10 || fresh.call(&words)? == Value::Bulk(dump.clone()) {
         return Ok(());
     }
-    console.say(format_args!(">>> Send FUNCTION RESTORE to {}", fresh.address()));
+    console.step(format_args!("Send FUNCTION RESTORE to {}", fresh.address()));
     let words: [&[u8]; 4] = [b"FUNCTION", b"RESTORE", &dump, b"REPLACE"];
     match fresh.call(&words)? {
         Value::Status(s) if s == "OK" => Ok(()),

@@ -7,8 +7,8 @@ use slotproof_model::recipe::sighting::{Sighting, Sightings};
 
 use super::Run;
 use crate::admin::audit::{Kind, spread};
-use crate::admin::manager::Console;
 use crate::admin::manager::placement::{Placement, Seat};
+use crate::admin::manager::{Console, Event, EventKind};
 use crate::admin::resp::split_address;
 
 impl Run {
@@ -19,11 +19,12 @@ impl Run {
         let lost = Vec::from_iter(lost).join(", ");
         if !lost.is_empty() {
             let kind = Kind::UnreachableNode.about().name;
-            console.say(format_args!("[PROBLEM] New: {kind}: there is no longer an answer from {lost}."));
+            let text = format!("New: {kind}: there is no longer an answer from {lost}.");
+            console.event(&Event::new(EventKind::Fault, text));
         }
         let [before, after] = [&self.before, after].map(|nodes| self.seats_of(nodes));
         for line in spread::added(&Placement::new(&before, 0), &Placement::new(&after, 0)) {
-            console.say(format_args!("[RISK] New: {line}"));
+            console.event(&Event::new(EventKind::Risk, format!("New: {line}")));
         }
     }
 

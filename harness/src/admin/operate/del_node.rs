@@ -41,7 +41,7 @@ pub fn del_node_with(
     access: &Access,
     options: &MemberOptions,
 ) -> io::Result<()> {
-    console.say(format_args!(">>> Removing node {node} from cluster {entry}"));
+    console.step(format_args!("Removing node {node} from cluster {entry}"));
     change(console, |console, run| {
         let mut survey = Survey::take(entry, access)?;
         if named(&survey, node).is_err()
@@ -92,8 +92,8 @@ pub(super) fn remove(
     readiness::Needs::of_steps(&steps).require(survey)?;
     readiness::after_steps(survey, &steps)?.enforce(console)?;
     if survey.members.len() + survey.absent.len() == 1 {
-        console.say(format_args!(
-            "[WARNING] {address} knows no other node. If a cluster still lists it, run this command with a node of that cluster."
+        console.warn(format_args!(
+            "{address} knows no other node. If a cluster still lists it, run this command with a node of that cluster."
         ));
     }
     for absent in &survey.absent {
@@ -101,7 +101,7 @@ pub(super) fn remove(
             true => "was not reset. It comes back to the cluster if it is started with its nodes.conf".into(),
             false => format!("cannot forget {address}. If it starts again, run this command again"),
         };
-        console.say(format_args!("[WARNING] {} does not answer, so it {effect}.", absent.address));
+        console.warn(format_args!("{} does not answer, so it {effect}.", absent.address));
     }
     if let Some(master) = survey.member(&id).and_then(|it| it.master)
         && let Ok(master) = survey.peer(&master)
@@ -128,15 +128,15 @@ fn send(
     is_forgotten: &mut bool,
 ) -> io::Result<()> {
     let mut checked: Option<Instant> = None;
-    console.detail(format_args!(">>> Sending CLUSTER FORGET messages to the cluster..."));
+    console.step_detail(format_args!("Sending CLUSTER FORGET messages to the cluster..."));
     for &step in steps {
         match step {
             Step::Replicate(replica, master) => {
                 let [replica, master] = [replica, master].map(|id| survey.called(&id));
-                console.say(format_args!(">>> {replica} becomes a replica of {master}"));
+                console.step(format_args!("{replica} becomes a replica of {master}"));
             }
             Step::Reset(_) => {
-                console.detail(format_args!(">>> Sending CLUSTER RESET SOFT to the deleted node."))
+                console.step_detail(format_args!("Sending CLUSTER RESET SOFT to the deleted node."))
             }
             Step::Forget(at, id) if survey.member(&at).is_some_and(|it| it.seen(&id).is_none()) => continue,
             // A replica that is forgotten cannot be elected, and one that has just been elected would

@@ -57,10 +57,9 @@ pub(crate) fn change(
         (Ok(success), _) if outcome.is_done() => {
             if let Some(master) = outcome.unwatched.first() {
                 let master = run.called(master);
-                console
-                    .say(format_args!("[WARNING] A restart of {master} would not be noticed: grant +info."));
+                console.warn(format_args!("A restart of {master} would not be noticed: grant +info."));
             }
-            console.say(format_args!("[OK] {success}"));
+            console.ok(format_args!("{success}"));
             Ok(())
         }
         (Ok(_), None) => Err(doubt(format!("the change is complete, but data may be missing.{losses}"))),

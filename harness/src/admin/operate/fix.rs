@@ -217,7 +217,7 @@ fn repair(
         (survey, health, hidden) = with_hidden(look_again(&survey)?)?;
     }
     close_stale_marks(console, &mut survey)?;
-    console.say(format_args!(">>> Checking the result."));
+    console.step(format_args!("Checking the result."));
     report(console, &survey, &health, wanted.search_multiple_owners);
     let strays = misplaced::find(&mut survey, &health.open, &hidden)?;
     misplaced::report(console, &survey, &strays);
@@ -300,8 +300,7 @@ fn assemble(
         Ok(!survey.uncovered().is_empty() || is_up(&mut survey)?)
     };
     if !within(JOINING, may_go_on)? {
-        console
-            .say(format_args!("[WARNING] After {JOINING:?} a master still says that the cluster is down."));
+        console.warn(format_args!("After {JOINING:?} a master still says that the cluster is down."));
     }
     wait_for_agreement(entry, access)
 }

@@ -73,7 +73,7 @@ impl<'a> Healing<'a> {
         let entry = Member::at(&self.entry, self.access)?;
         let patience = recovery_time(&mut Survey::of_members(&self.entry, self.access, vec![entry]));
         let findings = verdict::lasting(&self.entry, self.access, demand, patience.min(JOINING))?;
-        findings.iter().for_each(|it| console.say(format_args!("{}", it.brief())));
+        findings.iter().for_each(|it| console.event(&it.brief()));
         run.is_audited = true;
         match verdict::problems(&findings) {
             None => Ok("The cluster is in order.".into()),
@@ -92,8 +92,8 @@ impl<'a> Healing<'a> {
             if roster.lone.iter().all(|it| it.id != *id) {
                 return Err(failed(format!("{address} has not joined yet. Run this command again")));
             }
-            console.say(format_args!(
-                "[WARNING] No replica is missing, so the empty node {address} stays out. slotproof cluster add-node adds it."
+            console.warn(format_args!(
+                "No replica is missing, so the empty node {address} stays out. slotproof cluster add-node adds it."
             ));
         }
         Ok(())
@@ -134,7 +134,7 @@ impl<'a> Healing<'a> {
             not_explored(console, "changing members and roles");
             let mut copying = Vec::new();
             for cure in &cures {
-                cure.sentences(&roster).iter().for_each(|it| console.say(format_args!(">>> {it}.")));
+                cure.sentences(&roster).iter().for_each(|it| console.step(format_args!("{it}.")));
                 self.carry_out(console, run, &roster, cure, &mut copying)?;
             }
             self.await_copies(console, &roster, &mut copying)?;
@@ -266,7 +266,7 @@ pub(super) fn correct_addresses(console: &mut dyn Console, survey: &mut Survey) 
     for (replica, master) in moved::misdirected(survey) {
         copies::none_ahead(survey, &survey.sight(&[replica]), |_| true)?;
         let [node, address] = [replica, master].map(|id| survey.called(&id));
-        console.say(format_args!(">>> Telling the replica {node} that its master runs at {address}."));
+        console.step(format_args!("Telling the replica {node} that its master runs at {address}."));
         destroy::send(survey, Step::Replicate(replica, master), Consent::Older)?;
     }
     Ok(is_needed)

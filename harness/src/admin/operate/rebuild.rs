@@ -17,7 +17,7 @@ pub(super) fn loses_nothing(console: &mut dyn Console, roster: &Roster, it: &Dup
         return Ok(());
     }
     let [node, master] = [it.node, it.master].map(|id| roster.called(&id));
-    console.say(format_args!(">>> Comparing the keys of {node} and {master}"));
+    console.step(format_args!("Comparing the keys of {node} and {master}"));
     let why = match fingerprint::are_equal([&node, &master], &roster.survey.access) {
         Ok(true) => return Ok(()),
         Ok(false) => "Their keys differ".into(),

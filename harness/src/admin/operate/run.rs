@@ -123,7 +123,7 @@ impl Run {
     /// Names a replica that is about to lose the last copy of its keys, whatever this run does.
     pub(super) fn warn_of_last_copies(&self, console: &mut dyn Console, survey: &Survey) {
         if let Err(danger) = copies::none_ahead(survey, &self.before, |_| true) {
-            console.say(format_args!("[WARNING] Act now: {danger}."));
+            console.warn(format_args!("Act now: {danger}."));
         }
     }
 

@@ -88,7 +88,7 @@ impl<'a> SlotRepairs<'a> {
     ) -> Rc<CheckedRepair> {
         let (repair, is_new) = self.checker.check(slot, &self.trouble(slot), owner);
         if is_new {
-            console.say(format_args!("{repair}"));
+            console.event(&repair.as_ref().into());
             if !std::mem::replace(&mut self.has_verdict, true) {
                 not_explored(console, NOT_IN_WORLDS);
             }

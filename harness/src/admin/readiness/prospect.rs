@@ -55,7 +55,7 @@ impl Readiness {
 
     /// Like [`Self::into_warnings`], and prints them.
     pub(crate) fn enforce(self, console: &mut dyn Console) -> io::Result<()> {
-        self.into_warnings()?.iter().for_each(|text| console.say(format_args!("[WARNING] {text}.")));
+        self.into_warnings()?.iter().for_each(|text| console.warn(format_args!("{text}.")));
         Ok(())
     }
 }

@@ -136,7 +136,7 @@ pub(super) fn wait_for_file(console: &mut dyn Console, node: &mut Peer, limit: D
 /// Like [`wait_for_file`], for a command that only warns if the file stays incomplete.
 pub(crate) fn await_file(console: &mut dyn Console, node: &mut Peer) {
     if let Err(why) = wait_for_file(console, node, super::ReplaceOptions::default().stall_time) {
-        console.say(format_args!("[WARNING] A restart may lose the keys: {why}."));
+        console.warn(format_args!("A restart may lose the keys: {why}."));
     }
 }
 

@@ -17,7 +17,7 @@ use super::super::cluster::Cluster;
 use super::super::laboratory::Laboratory;
 use super::super::tried::Harm;
 use super::search::{Executor, Explored, Found, NEEDED, Patient};
-use crate::admin::manager::{Survey, set_of};
+use crate::admin::manager::{Event, EventKind, Survey, set_of};
 
 /// The parts of the whole time that the usual repair of one kind of trouble gets, and a search for
 /// another one.
@@ -138,6 +138,13 @@ impl Checker {
     }
 }
 
+impl From<&CheckedRepair> for Event {
+    fn from(repair: &CheckedRepair) -> Self {
+        let is_safe = matches!(repair.verdict, Verdict::Safe(_));
+        Self::new(if is_safe { EventKind::Ok } else { EventKind::Warning }, repair)
+    }
+}
+
 /// Writes the verdict as a line for the operator.
 impl fmt::Display for CheckedRepair {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -146,7 +153,7 @@ impl fmt::Display for CheckedRepair {
             Verdict::Safe(Found { states, may_stop, conditions, .. }) => {
                 write!(
                     f,
-                    "[OK] {subject} was {NEEDED} ({states} states): it loses no key whatever clients do meanwhile."
+                    "{subject} was {NEEDED} ({states} states): it loses no key whatever clients do meanwhile."
                 )?;
                 if *may_stop {
                     write!(f, " If a client writes a key before it has moved, the key has two values.")?;
@@ -155,10 +162,10 @@ impl fmt::Display for CheckedRepair {
             }
             Verdict::Harmful(harm) => write!(
                 f,
-                "[WARNING] {subject} was explored, and can end like this: {}. No better one was found.",
+                "{subject} was explored, and can end like this: {}. No better one was found.",
                 harm.sentence()
             ),
-            Verdict::NotExplored(why) => write!(f, "[WARNING] {subject} was not explored: {why}."),
+            Verdict::NotExplored(why) => write!(f, "{subject} was not explored: {why}."),
         }
     }
 }
