@@ -81,6 +81,17 @@ impl Site {
         Ok(())
     }
 
+    /// The replica of the first shard has a newer snapshot than its master.
+    fn stop_with_newer_replica(&mut self) -> io::Result<()> {
+        let mut master = self.cluster.nodes[0].connect()?;
+        for words in [&["SAVE"][..], &["SET", &key_of(0, 0), "new"], &["WAIT", "1", "0"]] {
+            master.ask(words)?;
+        }
+        self.save_and_kill(&[3, 4, 5, 1, 2])?;
+        self.cluster.nodes[0].kill();
+        Ok(())
+    }
+
     fn restart_without_conf(&mut self, nodes: &[usize]) -> io::Result<()> {
         for n in nodes {
             fs::remove_file(self.cluster.nodes[*n].dir.join("nodes.conf"))?;
@@ -142,14 +153,28 @@ fn new_addresses(program: Program) -> io::Result<()> {
     site.save_and_kill(&[3, 4, 5, 0, 1, 2])?;
     (0..6).try_for_each(|n| site.relocate(n, SPREAD[n] + 10))?;
     site.await_loading()?;
-    site.cluster.wait("each node suspects its peers", |c| {
-        c.all(|it| Ok(text(it, "CLUSTER NODES")?.matches("fail").count() == 5))
+    site.cluster.wait("each node suspects its peers, or waits for one", |c| {
+        c.all(|it| {
+            Ok(text(it, "CLUSTER NODES")?.matches("fail").count() == 5
+                || text(it, "INFO")?.contains("no-witness"))
+        })
     })?;
     site.heals("Tell all nodes the new addresses")?;
     assert!(
         site.cluster.all(|it| Ok(!text(it, "CLUSTER INFO")?.contains("auth-req_sent")))?,
         "an election has begun"
     );
+    Ok(())
+}
+
+fn new_addresses_and_newer_replica(program: Program) -> io::Result<()> {
+    let mut site = Site::new(program, &SPREAD, &[])?;
+    site.stop_with_newer_replica()?;
+    (0..6).try_for_each(|n| site.relocate(n, SPREAD[n] + 10))?;
+    site.await_loading()?;
+    let rescue = format!("cluster failover {} --takeover", site.address(9));
+    assert!(site.tool("cluster fix ALL --yes", 1)?.stderr.contains(&rescue));
+    assert!(text(&site.cluster.nodes[9], "INFO")?.contains("link_status:down"));
     Ok(())
 }
 
@@ -216,15 +241,9 @@ fn crowded_hosts(program: Program) -> io::Result<()> {
     site.is_healed_by(&format!("{command} --yes"))
 }
 
-/// The replica of the first shard has a newer snapshot than its master.
 fn no_conf(program: Program) -> io::Result<()> {
     let mut site = Site::new(program, &SPREAD, &[])?;
-    let mut master = site.cluster.nodes[0].connect()?;
-    for words in [&["SAVE"][..], &["SET", &key_of(0, 0), "new"], &["WAIT", "1", "0"]] {
-        master.ask(words)?;
-    }
-    site.save_and_kill(&[3, 4, 5, 1, 2])?;
-    site.cluster.nodes[0].kill();
+    site.stop_with_newer_replica()?;
     site.restart_without_conf(&[0, 1, 2, 3, 4, 5])?;
     let (roles, all) = (site.roles()?, site.addresses());
     refused(&["fix", &all[0], "--yes"], "seems to have lost its nodes.conf");
@@ -299,6 +318,7 @@ macro_rules! on_each_server {
 
 on_each_server! {
     new_addresses: "long: 5 s", "long: 5 s";
+    new_addresses_and_newer_replica: "long: 5 s", "long: 5 s";
     one_new_address: "long: 5 s", "needs Valkey 9.1";
     recreated_nodes: "slow", "long: 5 s";
     recreated_master: "long: 5 s", "long: 5 s";

@@ -38,7 +38,7 @@ const NOT_FINISHED: u8 = 3;
 
 /// The options of `cluster fix`, each with what it does that a planned repair does not.
 const OF_FIX: [(&str, Option<&str>); 10] = [
-    ("discard_last_copy", Some("replaces the keys of a node without nodes.conf by those of its master")),
+    ("discard_last_copy", Some("lets a node copy a master that may lack its writes")),
     ("search_multiple_owners", None),
     ("timeout", None),
     ("pipeline", None),

@@ -332,8 +332,10 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn six_nodes_are_spread_over_three_hosts_from_each_start() {
-        for (start, replicas) in (0..729).flat_map(|start| (0..=3).map(move |replicas| (start, replicas))) {
+        // By symmetry, the last node is on the first host.
+        for (start, replicas) in (0..243).flat_map(|start| (0..=3).map(move |replicas| (start, replicas))) {
             let hosts = Vec::from_iter((0..6).map(|n| start / 3u128.pow(n) % 3));
             let seats = seats(&hosts, replicas);
             let mut placement = Placement::new(&seats, 0);

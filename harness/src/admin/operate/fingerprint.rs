@@ -14,6 +14,8 @@ use crate::admin::reshard::Access;
 
 /// Keys and fields that expire within this time are left out, because only one dump may have them.
 const EXPIRING: Duration = Duration::from_secs(10);
+/// The memory that one value may take, in bytes.
+const MAX_VALUE: usize = 1 << 30;
 
 /// Whether two nodes have the same keys, values, expiries and functions.
 pub(super) fn are_equal(addresses: [&str; 2], access: &Access) -> io::Result<bool> {
@@ -29,7 +31,7 @@ pub(super) fn are_equal(addresses: [&str; 2], access: &Access) -> io::Result<boo
 
 /// Returns a sum of hashes, which does not depend on the order of keys or elements.
 fn fingerprint(address: &str, access: &Access, horizon_ms: i64, hasher: &RandomState) -> io::Result<u64> {
-    let mut reader = RdbReader::new(EncodingLimits::default(), true);
+    let mut reader = RdbReader::new(EncodingLimits::default(), true).with_max_value(MAX_VALUE);
     let (mut sum, mut is_whole) = (0u64, false);
     enter(address, access)?.dump(&mut |piece| {
         reader.feed(piece);

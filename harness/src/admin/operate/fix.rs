@@ -68,7 +68,7 @@ pub struct FixOptions {
     /// The addresses of all further nodes that are to be in the cluster. Only with them `fix` lets
     /// nodes join, forgets replaced ones, and spreads masters and replicas over the hosts.
     pub other_nodes: Vec<String>,
-    /// Whether a node without `nodes.conf` becomes a replica although its master may lack its writes.
+    /// Whether a node that has moved or lost its `nodes.conf` copies a master that may lack its writes.
     pub discard_last_copy: bool,
 }
 

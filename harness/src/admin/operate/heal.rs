@@ -153,6 +153,9 @@ impl<'a> Healing<'a> {
     ) -> io::Result<()> {
         match cure {
             Cure::Introduce(nodes) => {
+                if !self.options.discard_last_copy {
+                    self.overwrites_nothing(roster, nodes)?;
+                }
                 let addresses = Vec::from_iter(nodes.iter().map(|id| roster.called(id)));
                 moved::introduce(console, &mut self.survey()?, &addresses)
             }
@@ -203,6 +206,17 @@ impl<'a> Healing<'a> {
 
     fn survey(&self) -> io::Result<Survey> {
         Survey::take(&self.entry, self.access)
+    }
+
+    /// Fails if one of these nodes has writes that it would lose when it finds its master again.
+    fn overwrites_nothing(&self, roster: &Roster, nodes: &[NodeId]) -> io::Result<()> {
+        let members = nodes.iter().map(|id| Member::at(&roster.called(id), self.access));
+        let all = Survey::of_members(&self.entry, self.access, members.collect::<io::Result<_>>()?);
+        copies::none_ahead(&all, &all.sight(nodes), |_| true).map_err(|e| {
+            failed(format!(
+                "{e}\nNo node was introduced. To let the replica synchronise, add --discard-last-copy"
+            ))
+        })
     }
 
     fn succeed(&self, console: &mut dyn Console, run: &mut Run, replica: &str) -> io::Result<()> {
