@@ -6,6 +6,7 @@ mod confirmation;
 mod migration;
 mod outcome;
 mod pair;
+mod rebuild;
 mod recipe;
 mod route;
 mod seeded;

@@ -35,6 +35,8 @@ pub mod membership;
 mod old_copies;
 #[doc(hidden)]
 pub mod outcome;
+#[doc(hidden)]
+pub mod rebuild;
 mod removal;
 mod repair;
 #[doc(hidden)]

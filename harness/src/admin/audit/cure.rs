@@ -3,8 +3,8 @@
 
 use std::io;
 
-use crate::admin::manager::rebuild::{Duplicate, Obstacle, rebuild};
 use slotproof_model::recipe::membership::{Manner, Step};
+use slotproof_model::recipe::rebuild::{Duplicate, Obstacle, rebuild};
 use slotproof_model::{NodeId, SlotSet};
 
 use crate::admin::manager::jobs::shown;

@@ -26,7 +26,6 @@ pub(crate) mod outside;
 pub(crate) mod parallel;
 pub(crate) mod placement;
 mod plan;
-pub(crate) mod rebuild;
 mod refusal;
 pub(crate) mod removal;
 pub(crate) mod replacement;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-use crate::admin::manager::rebuild::{Holder, missing_shard};
+use slotproof_model::recipe::rebuild::{Holder, missing_shard};
 use slotproof_model::{Flags, NodeId, SLOTS, Slot};
 
 use super::limits::MAX_NODES;

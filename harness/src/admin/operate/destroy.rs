@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
 
-use crate::admin::manager::rebuild::Duplicate;
 use slotproof_model::NodeId;
 use slotproof_model::recipe::membership::{Consent, Step};
+use slotproof_model::recipe::rebuild::Duplicate;
 
 use crate::admin::manager::copies::spare_last_copy;
 use crate::admin::manager::{Survey, failed, meet, within};

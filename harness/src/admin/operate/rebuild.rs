@@ -1,10 +1,10 @@
 //! Lets nodes join that have their keys and have lost their `nodes.conf`. The model has
-//! [chosen](crate::admin::manager::rebuild) their places.
+//! [chosen](slotproof_model::recipe::rebuild) their places.
 
 use std::io;
 
-use crate::admin::manager::rebuild::Duplicate;
 use slotproof_model::recipe::membership::{Consent, Step};
+use slotproof_model::recipe::rebuild::Duplicate;
 use slotproof_model::{NodeId, SlotSet};
 
 use super::{Run, destroy, fingerprint};

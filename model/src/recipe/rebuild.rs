@@ -6,8 +6,8 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use slotproof_model::recipe::sighting::Sighting;
-use slotproof_model::{NodeId, SLOTS, Slot, SlotSet};
+use super::sighting::Sighting;
+use crate::{NodeId, SLOTS, Slot, SlotSet};
 
 /// A shorter range without keys is never taken for a missing shard, because similar names of keys
 /// leave such gaps.
@@ -17,43 +17,43 @@ const RARITY: u128 = 100_000;
 
 /// A lone node, or a master of the cluster.
 #[derive(Clone, Debug)]
-pub(crate) struct Holder {
+pub struct Holder {
     /// Its name.
-    pub(crate) id: NodeId,
+    pub id: NodeId,
     /// Its data. The slots are those that it owns or has keys of.
-    pub(crate) data: Sighting,
+    pub data: Sighting,
     /// The number of slots of which it has keys.
-    pub(crate) used_slots: usize,
+    pub used_slots: usize,
     /// Whether it has a config epoch. A lone node gets one when it is chosen as a master.
-    pub(crate) has_epoch: bool,
+    pub has_epoch: bool,
     /// Whether no client has written there since it loaded its snapshot.
-    pub(crate) is_unwritten: bool,
+    pub is_unwritten: bool,
 }
 
 /// The place of each lone node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Rebuild {
+pub struct Rebuild {
     /// The nodes that stay masters, with all slots that they are to own.
-    pub(crate) masters: Vec<(NodeId, SlotSet)>,
+    pub masters: Vec<(NodeId, SlotSet)>,
     /// The nodes that become replicas.
-    pub(crate) duplicates: Vec<Duplicate>,
+    pub duplicates: Vec<Duplicate>,
 }
 
 /// A lone node with another copy of a shard. As a replica it loses that copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Duplicate {
+pub struct Duplicate {
     /// The lone node.
-    pub(crate) node: NodeId,
+    pub node: NodeId,
     /// The master of its shard.
-    pub(crate) master: NodeId,
+    pub master: NodeId,
     /// Whether the histories show that the master has had each of its writes. Otherwise the node
     /// may join only if both have equal values, or if the operator gives its copy up.
-    pub(crate) is_superseded: bool,
+    pub is_superseded: bool,
 }
 
 /// Why the lone nodes get no places.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Obstacle {
+pub enum Obstacle {
     /// The lone node shares slots with the second node, and is no copy of its shard.
     SharedSlots(NodeId, NodeId),
     /// A shard seems to be missing at this slot. Clients would be told that its keys do not exist.
@@ -65,7 +65,7 @@ pub(crate) enum Obstacle {
 ///
 /// # Errors
 /// When a key could be lost or hidden. With `gives_up_shards`, a missing shard is no obstacle.
-pub(crate) fn rebuild(
+pub fn rebuild(
     members: &[Holder],
     lone: &[Holder],
     orphaned: &[SlotSet],
@@ -102,7 +102,7 @@ pub(crate) fn rebuild(
 
 /// Returns a slot in the longest range that none of these nodes has, if chance hardly explains that
 /// range. Keys are spread evenly over the slots, so another shard must have had it.
-pub(crate) fn missing_shard(owners: &[&Holder]) -> Option<Slot> {
+pub fn missing_shard(owners: &[&Holder]) -> Option<Slot> {
     let all = usize::from(SLOTS);
     let free = free_slots(owners);
     let gaps = free.ranges().map(|(first, last)| (last.index() - first.index() + 1, first.index()));
