@@ -96,7 +96,9 @@ const DRAINED: Event = |it| {
 
 #[test]
 fn each_break_in_the_history_of_a_master_denies_success() {
-    let cases: [(&[Event], &[Event], _); 22] = [
+    let cases: [(&[Event], &[Event], _); 24] = [
+        (&[EARLY_FORK], &[NEW_STREAM, EARLY_FORK], None),
+        (&[EARLY_FORK], &[NEW_STREAM, FORK], Some(Cause::Replaced)),
         (&[FORMER_REPLICA], &[FORMER_REPLICA], None),
         (&[PROMOTION], &[PROMOTION], Some(Cause::Replaced)),
         (&[RESTART], &[RESTART], None),

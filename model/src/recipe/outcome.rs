@@ -199,8 +199,11 @@ impl Change<'_> {
         let is_whole = match heir {
             // A partial synchronisation succeeds only if the old master has no further write.
             Some((_, heir)) => !now.is_master() && (heir.continues(now) || now.fork == heir.fork),
-            // A first replica changes the ID too, but only a promotion leaves a fork.
-            None if now.is_master() => now.stream() == then.stream() || now.fork.is_none(),
+            // A first replica changes the ID too, and so does a Slotproof master that joins after its
+            // start. Only a promotion leaves a new fork.
+            None if now.is_master() => {
+                now.stream() == then.stream() || now.fork.is_none() || now.fork == then.fork
+            }
             // A master that has given away its last slot follows a node of another shard.
             None => leader(leader(id, self.after), self.before) != id && !self.had_election(id),
         };
