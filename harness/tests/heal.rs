@@ -10,7 +10,7 @@ use slotproof::lab::cluster::{Cluster, Node, Program};
 use slotproof::lab::dataset::DataSet;
 use slotproof::lab::tools::{Output, run};
 
-use crate::support::{LIMIT, done, key_of, operate, redis_8, refused, says, slotproof, tool, valkey};
+use crate::support::{LIMIT, done, key_of, redis_8, refused, says, slotproof, tool, valkey};
 
 const DATA: DataSet = DataSet(300);
 /// The hosts of three masters, and then those of their replicas.
@@ -345,11 +345,7 @@ fn what_cannot_become_a_healthy_cluster_is_refused() -> io::Result<()> {
     refused(&["fix", &first, &foreign, "--yes"], "Each named node must answer");
     done(&["fix", "127.0.0.1", &one.nodes[0].port.to_string()])?;
     one.nodes[0].ask("CONFIG SET cluster-preferred-endpoint-type hostname")?;
-    let out = operate(&["fix", &first], "")?;
-    assert!(
-        out.status.code() == Some(1) && out.stderr.contains("not in order: unreachable-address"),
-        "{}",
-        out.text()
-    );
+    says(&done(&["fix", &first])?, &["The audit still reports: unreachable-address"]);
+    refused(&["fix", &first, &second], "not in order: unreachable-address");
     Ok(())
 }

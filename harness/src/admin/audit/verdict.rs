@@ -4,6 +4,7 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use super::kind::{About, Further, Kind, Level};
+use super::remedy::Action;
 use super::report::Finding;
 use super::severity::Severity;
 use crate::admin::manager::AGREEMENT;
@@ -15,7 +16,8 @@ const PAUSE: Duration = Duration::from_millis(500);
 /// Which problems make a repair fail.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Demand {
-    /// Only those that shut clients out. Scripts repair slots beside a slow replica too.
+    /// Only a cluster that is down, and critical ones that `fix` should have removed. Scripts also
+    /// repair slots beside a slow replica or a full node.
     #[default]
     Service,
     /// Each one that is known to last.
@@ -28,8 +30,15 @@ impl Demand {
         // refused request shows no fault of the cluster.
         let excused =
             [Further::LastCopy.into(), Further::UnconfirmedMigration.into(), Kind::RefusedRequest.into()];
-        let least = if self == Self::Health { Severity::Error } else { Severity::Critical };
-        finding.severity() >= least && !is_among(finding, &excused)
+        let is_demanded = match self {
+            Self::Health => finding.level == Level::Fault,
+            Self::Service => {
+                let is_curable = finding.remedies().iter().any(|it| it.action != Action::Manual);
+                finding.severity() == Severity::Critical && is_curable
+                    || is_among(finding, &[Kind::ClusterDown.into()])
+            }
+        };
+        is_demanded && !is_among(finding, &excused)
     }
 }
 
