@@ -73,7 +73,7 @@ impl<'a> Healing<'a> {
         let entry = Member::at(&self.entry, self.access)?;
         let patience = recovery_time(&mut Survey::of_members(&self.entry, self.access, vec![entry]));
         let findings = verdict::lasting(&self.entry, self.access, demand, patience.min(JOINING))?;
-        findings.iter().for_each(|it| console.say(format_args!("{}", it.brief())));
+        findings.iter().for_each(|it| console.event(&it.brief()));
         run.is_audited = true;
         match verdict::problems(&findings) {
             None => Ok("The cluster is in order.".into()),
@@ -92,8 +92,8 @@ impl<'a> Healing<'a> {
             if roster.lone.iter().all(|it| it.id != *id) {
                 return Err(failed(format!("{address} has not joined yet. Run this command again")));
             }
-            console.say(format_args!(
-                "[WARNING] No replica is missing, so the empty node {address} stays out. slotproof cluster add-node adds it."
+            console.warn(format_args!(
+                "No replica is missing, so the empty node {address} stays out. slotproof cluster add-node adds it."
             ));
         }
         Ok(())
@@ -134,7 +134,7 @@ impl<'a> Healing<'a> {
             not_explored(console, "changing members and roles");
             let mut copying = Vec::new();
             for cure in &cures {
-                cure.sentences(&roster).iter().for_each(|it| console.say(format_args!(">>> {it}.")));
+                cure.sentences(&roster).iter().for_each(|it| console.step(format_args!("{it}.")));
                 self.carry_out(console, run, &roster, cure, &mut copying)?;
             }
             self.await_copies(console, &roster, &mut copying)?;
@@ -153,6 +153,9 @@ impl<'a> Healing<'a> {
     ) -> io::Result<()> {
         match cure {
             Cure::Introduce(nodes) => {
+                if !self.options.discard_last_copy {
+                    self.overwrites_nothing(roster, nodes)?;
+                }
                 let addresses = Vec::from_iter(nodes.iter().map(|id| roster.called(id)));
                 moved::introduce(console, &mut self.survey()?, &addresses)
             }
@@ -203,6 +206,17 @@ impl<'a> Healing<'a> {
 
     fn survey(&self) -> io::Result<Survey> {
         Survey::take(&self.entry, self.access)
+    }
+
+    /// Fails if one of these nodes has writes that it would lose when it finds its master again.
+    fn overwrites_nothing(&self, roster: &Roster, nodes: &[NodeId]) -> io::Result<()> {
+        let members = nodes.iter().map(|id| Member::at(&roster.called(id), self.access));
+        let all = Survey::of_members(&self.entry, self.access, members.collect::<io::Result<_>>()?);
+        copies::none_ahead(&all, &all.sight(nodes), |_| true).map_err(|e| {
+            failed(format!(
+                "{e}\nNo node was introduced. To let the replica synchronise, add --discard-last-copy"
+            ))
+        })
     }
 
     fn succeed(&self, console: &mut dyn Console, run: &mut Run, replica: &str) -> io::Result<()> {
@@ -266,7 +280,7 @@ pub(super) fn correct_addresses(console: &mut dyn Console, survey: &mut Survey) 
     for (replica, master) in moved::misdirected(survey) {
         copies::none_ahead(survey, &survey.sight(&[replica]), |_| true)?;
         let [node, address] = [replica, master].map(|id| survey.called(&id));
-        console.say(format_args!(">>> Telling the replica {node} that its master runs at {address}."));
+        console.step(format_args!("Telling the replica {node} that its master runs at {address}."));
         destroy::send(survey, Step::Replicate(replica, master), Consent::Older)?;
     }
     Ok(is_needed)

@@ -1,10 +1,10 @@
 //! Lets nodes join that have their keys and have lost their `nodes.conf`. The model has
-//! [chosen](crate::admin::manager::rebuild) their places.
+//! [chosen](slotproof_model::recipe::rebuild) their places.
 
 use std::io;
 
-use crate::admin::manager::rebuild::Duplicate;
 use slotproof_model::recipe::membership::{Consent, Step};
+use slotproof_model::recipe::rebuild::Duplicate;
 use slotproof_model::{NodeId, SlotSet};
 
 use super::{Run, destroy, fingerprint};
@@ -17,7 +17,7 @@ pub(super) fn loses_nothing(console: &mut dyn Console, roster: &Roster, it: &Dup
         return Ok(());
     }
     let [node, master] = [it.node, it.master].map(|id| roster.called(&id));
-    console.say(format_args!(">>> Comparing the keys of {node} and {master}"));
+    console.step(format_args!("Comparing the keys of {node} and {master}"));
     let why = match fingerprint::are_equal([&node, &master], &roster.survey.access) {
         Ok(true) => return Ok(()),
         Ok(false) => "Their keys differ".into(),
