@@ -109,7 +109,7 @@ impl<'a> Healing<'a> {
         let mut agreed = Vec::new();
         for _ in 0..MAX_ROUNDS {
             let mut roster = Roster::take(&self.addresses, self.access)?;
-            let cures = prescribe(&mut roster)?;
+            let mut cures = prescribe(&mut roster)?;
             self.entry.clone_from(&roster.survey.entry);
             if cures.is_empty() {
                 return Ok(roster);
@@ -133,10 +133,13 @@ impl<'a> Healing<'a> {
             }
             not_explored(console, "changing members and roles");
             let mut copying = Vec::new();
-            for cure in &cures {
-                cure.sentences(&roster).iter().for_each(|it| console.step(format_args!("{it}.")));
+            let sentences = Vec::from_iter(cures.iter().map(|it| it.sentences(&roster)));
+            let last_slot = rebuild::LastSlot::withhold(&mut roster, &mut cures)?;
+            for (cure, sentences) in cures.iter().zip(sentences) {
+                sentences.iter().for_each(|it| console.step(format_args!("{it}.")));
                 self.carry_out(console, run, &roster, cure, &mut copying)?;
             }
+            last_slot.map_or(Ok(()), |it| it.assign(self.survey()?))?;
             self.await_copies(console, &roster, &mut copying)?;
         }
         Err(failed(format!("changes are left after {MAX_ROUNDS} rounds. Run this command again")))

@@ -5,9 +5,10 @@ use std::io;
 
 use slotproof_model::recipe::membership::{Consent, Step};
 use slotproof_model::recipe::rebuild::Duplicate;
-use slotproof_model::{NodeId, SlotSet};
+use slotproof_model::{NodeId, Slot, SlotSet};
 
 use super::{Run, destroy, fingerprint};
+use crate::admin::audit::cure::Cure;
 use crate::admin::manager::roster::Roster;
 use crate::admin::manager::{Console, Health, JOINING, Member, Survey, failed, meet, set_of, within};
 
@@ -27,6 +28,34 @@ pub(super) fn loses_nothing(console: &mut dyn Console, roster: &Roster, it: &Dup
         "{node} and {master} have copies of one shard. {why}, and nothing shows that {master} has had all writes.\n\
          To give up the copy of {node}, add --discard-last-copy. To keep it aside, leave its address out"
     )))
+}
+
+/// A slot without keys that its master gets last. Until then the cluster is down, so two equal copies
+/// stay equal, and a repetition of an interrupted run can compare them again.
+pub(super) struct LastSlot(NodeId, Slot);
+
+impl LastSlot {
+    /// Takes such a slot out of these cures, if only equal keys allow a duplicate to join.
+    pub(super) fn withhold(roster: &mut Roster, cures: &mut [Cure]) -> io::Result<Option<Self>> {
+        if !cures.iter().any(|cure| matches!(cure, Cure::Demote(it) if !it.is_superseded)) {
+            return Ok(None);
+        }
+        let holders = roster.lone.iter_mut().map(Member::holder).collect::<io::Result<Vec<_>>>()?;
+        let is_free = |slot: &Slot| holders.iter().all(|it| !it.data.slots.contains(*slot));
+        let masters = cures
+            .iter_mut()
+            .filter_map(|it| if let Cure::Rebuild(masters) = it { Some(masters) } else { None });
+        Ok(masters.flatten().find_map(|(master, slots)| {
+            let slot = slots.iter().find(is_free)?;
+            slots.remove(slot);
+            Some(Self(*master, slot))
+        }))
+    }
+
+    pub(super) fn assign(self, mut survey: Survey) -> io::Result<()> {
+        survey.peer(&self.0)?.command(&["CLUSTER", "ADDSLOTS", &self.1.to_string()])?;
+        await_joining(&mut survey, |_| true)
+    }
 }
 
 /// Gives lone nodes their slots, and lets them join. Returns the address of a member.
