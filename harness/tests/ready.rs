@@ -306,7 +306,8 @@ fn a_replica_whose_process_is_stopped_after_the_plan_stops_the_move() -> io::Res
 fn with_keys_that_grow(program: &Program) -> io::Result<Cluster> {
     let cluster = cluster(program, 3, &[])?;
     let (source, target) = (&cluster.nodes[0], &cluster.nodes[1]);
-    let script = "for k = 1, 1000 do for n = 1, 400 do redis.call('SADD', '{06S}' .. k, n) end end";
+    let script = "for n = 1, 400 do redis.call('SADD', '{06S}1', n) end \
+                  for k = 2, 1000 do redis.call('COPY', '{06S}1', '{06S}' .. k) end";
     source.connect()?.ask(&["EVAL", script, "1", "{06S}"])?;
     let limit = field(target, "used_memory")?.parse::<u64>().map_err(io::Error::other)? + 3_000_000;
     target.ask(&format!(
