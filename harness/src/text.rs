@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use std::fmt::Write;
 
 /// The number of columns of a short answer.
-const WIDTH: usize = 100;
+pub(crate) const WIDTH: usize = 100;
 /// A line with this beginning is a command. It is never broken, so that it can be copied.
 const COMMAND_INDENT: &str = "      ";
 

@@ -2,6 +2,7 @@
 //! large one that is scripted.
 
 mod agreement;
+mod briefing;
 mod checks;
 mod conditions;
 mod risks;
@@ -435,11 +436,14 @@ fn a_guarded_move_names_its_risks_and_needs_no_consent() -> io::Result<()> {
     let [from, to] = [0, 1].map(|n| cluster.nodes[n].address());
     let words = ["reshard", &from, "--to", &to, "--ranges", "0", "--plan-time", PLAN_LIMIT, "--yes"];
     says(
+        &plan(&words)?,
+        &["NOT SAFE against one crash", "a key can become unreachable (slotproof explain H48)"],
+    );
+    says(
         &done(&words)?,
         &[
-            "NOT SAFE against one crash",
             "CONFIG SET appendonly yes appendfsync always",
-            "a key can become unreachable (slotproof explain H48)",
+            "Remaining risk: a crash of a source or target can lose moved keys",
             "[OK] Moved 1 slot",
         ],
     );

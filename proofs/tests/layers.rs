@@ -111,8 +111,8 @@ const LAYERS: &[Layers] = &[
 const PLANNER: Layers = Layers {
     package: "harness",
     folder: "admin/planner",
-    order: "harmful < settings < server < snapshot < cluster < faults < strategy < request < words < cast < draft < crashes < trial < delays \
-            < evidence < tried < laboratory < theorem < exposure < notes < doubts < answer < risks < estimate < comparison < reads < report < summary < saved < part < remedy < study \
+    order: "accepted < harmful < settings < server < snapshot < cluster < faults < strategy < request < words < cast < draft < crashes < trial < delays \
+            < evidence < tried < stored < laboratory < theorem < exposure < notes < doubts < answer < risks < estimate < comparison < reads < report < summary < briefing < saved < part < remedy < study \
             < preflight < unforwarded < handover < failover < members < slots < moves < replace < repair < effort < guard < mod",
     exceptions: &[],
 };

@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::Args;
 use slotproof::admin::manager::{Add, MoveOptions, PlanFirst, Rebalance, Reshard, Way};
 use slotproof::admin::operate::{Fix, FixOptions, MemberOptions, MigrationOptions};
-use slotproof::admin::planner::Strategy;
+use slotproof::admin::planner::{AcceptedRisks, Strategy};
 use slotproof::report::check::limits;
 
 #[derive(Args, Debug)]
@@ -206,12 +206,28 @@ pub(super) struct Planning {
     /// Move the slots even if a target evicts keys to make room for them, as a full cache does.
     #[arg(long)]
     accept_evictions: bool,
+    #[command(flatten)]
+    accepting: Accepting,
     /// Move the slots without checking the keys and exploring the moves in a model first.
     #[arg(long)]
     no_plan: bool,
     /// Time limit for exploring the moves, for example 5m.
     #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = limits::duration)]
     pub(super) plan_time: Duration,
+}
+
+#[derive(Args, Debug)]
+pub(super) struct Accepting {
+    /// Go on in spite of these risks, and keep all other checks: users, commands, large-keys, room,
+    /// data, replicas, unready, unchecked, lost-writes, races or unexplored.
+    #[arg(long, value_name = "RISKS", value_delimiter = ',')]
+    accept_risk: Vec<AcceptedRisks>,
+}
+
+impl Accepting {
+    pub(super) fn risks(&self) -> AcceptedRisks {
+        self.accept_risk.iter().copied().collect()
+    }
 }
 
 /// Returns the plan that `--accept-crashes` and `--no-plan` ask for.
@@ -231,6 +247,7 @@ impl Planning {
         options.stall_time = self.stall_time;
         options.max_rate = self.max_rate.and_then(NonZeroU32::new);
         options.accept_evictions = self.accept_evictions;
+        options.accepted = self.accepting.risks();
         // The library cannot tell a timeout that was given from its default.
         let has_timeout = self.migration == Strategy::Auto && moves.timeout.is_some();
         options.strategy = if has_timeout { Strategy::KeyByKey } else { self.migration };

@@ -38,7 +38,7 @@ pub(crate) struct Cluster {
     command: Command,
     #[command(flatten)]
     login: Login,
-    /// Let reshard, rebalance and replace print each step, and all that their plan rests on.
+    /// Print each step of a change, and all that its plan rests on.
     #[arg(long, global = true)]
     verbose: bool,
     /// Print each event as one line of JSON. The last line has the exit status and any error.
@@ -159,7 +159,11 @@ enum Command {
 impl Cluster {
     fn is_verbose(&self) -> bool {
         match &self.command {
-            Command::Reshard { .. } | Command::Replace(_) => self.verbose,
+            Command::Create { .. }
+            | Command::AddNode { .. }
+            | Command::Fix { .. }
+            | Command::Reshard { .. }
+            | Command::Replace(_) => self.verbose,
             // The list of all moves is what a simulation is for.
             Command::Rebalance { how, .. } => self.verbose || how.simulate,
             _ => true,

@@ -46,6 +46,10 @@ impl Planned<'_> {
             (true, true) if self.by != Tool::Slotproof => {
                 return format!("Next: make the change with {}.", answer.by);
             }
+            // The command tries a crash, and could refuse because of it.
+            (true, true) if answer.faults.crashes == 0 => {
+                (", if you accept what a crash can do", "cluster", &["--accept-crashes"])
+            }
             (true, true) => ("", "cluster", &[]),
             (true, false) if report.needs_more_time() => ("", "plan", &["--max-time", &longer]),
             // The command would refuse because of that search.

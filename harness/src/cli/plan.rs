@@ -205,6 +205,7 @@ impl Plan {
                 let options = plan.options(moves);
                 let mut terms = MoveTerms::from(self.migration);
                 terms.accept_evictions = options.accept_evictions;
+                terms.accepted = options.accepted;
                 (options.moves.plan_time, if self.by == Tool::Slotproof { options.terms()? } else { terms })
             }
             What::Replace { how, .. } => (how.plan_time, self.migration.into()),

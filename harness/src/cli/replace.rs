@@ -33,6 +33,8 @@ pub(super) struct Replacing {
     /// Replace the node even if one crash meanwhile can lose keys or hide them from clients.
     #[arg(long)]
     accept_crashes: bool,
+    #[command(flatten)]
+    accepting: super::changes::Accepting,
     /// Replace the node without checking the new one and exploring the steps in a model first.
     #[arg(long)]
     no_plan: bool,
@@ -51,6 +53,7 @@ impl Replace {
         (options.plan.plan_time, options.plan.yes) = (how.plan_time, how.yes);
         (options.pause_time, options.stall_time) = (how.pause_time, how.stall_time);
         options.compare = !how.no_compare;
+        options.accepted = how.accepting.risks();
         operate::replace(console, &self.old, &self.new, access, &options)
     }
 }

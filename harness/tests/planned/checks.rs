@@ -284,17 +284,18 @@ fn the_answer_names_its_rules() -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "long: 30 s"]
+#[ignore = "long: 5 s"]
 fn plan_and_reshard_print_the_same_verdict_and_limits() -> io::Result<()> {
     for (replicas, info) in [(&[][..], VALKEY), (&[0][..], REDIS)] {
         let (entry, from, to) = (described(3, replicas, info)?, id(0), id(1));
-        let planned = plan(&[&[&entry, "reshard"][..], &moving(&from, &to)].concat())?;
+        // The command of a guarded move explores no crash.
+        let planned = plan(&[&[&entry, "reshard", "--crashes", "0"][..], &moving(&from, &to)].concat())?;
         let asked = operate(
             &[&["reshard", &entry, "--plan-time", PLAN_LIMIT][..], &moving(&from, &to)].concat(),
             "no\n",
         )?;
         let is_shared = |line: &&str| {
-            line.contains("SAFE against") || line.starts_with("Rules for") || line.starts_with("Not tried")
+            line.contains("SAFE without") || line.starts_with("Rules for") || line.starts_with("Not tried")
         };
         let shared: Vec<&str> = planned.stdout.lines().filter(is_shared).collect();
         assert_eq!(shared.len(), 3, "{}", planned.text());

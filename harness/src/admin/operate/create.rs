@@ -101,6 +101,10 @@ pub fn create(console: &mut dyn Console, wanted: &Create, access: &Access) -> io
         run.begin_with_all(console, &survey)?;
         form(console, run, &mut survey, wanted)?;
         check(console, &survey.entry, access, false)?;
+        if !console.is_verbose() {
+            // Scripts that were written for `redis-cli` look for this line.
+            console.say(format_args!("[OK] All {SLOTS} slots covered."));
+        }
         Ok("The cluster is created.".into())
     })
 }
@@ -132,21 +136,24 @@ fn form(console: &mut dyn Console, run: &mut Run, survey: &mut Survey, wanted: &
     if masters > usize::from(SLOTS) {
         return Err(failed(format!("{masters} masters are more than there are slots")));
     }
-    console.say(format_args!(">>> Performing hash slots allocation on {count} nodes..."));
+    console.detail(format_args!(">>> Performing hash slots allocation on {count} nodes..."));
     let hosts: Vec<&str> = nodes.iter().map(|n| n.ip.as_str()).collect();
     let roles = roles(&hosts, masters);
     let shares = shares(masters);
     for (i, (first, last)) in shares.iter().enumerate() {
-        console.say(format_args!("Master[{i}] -> Slots {first} - {last}"));
+        console.detail(format_args!("Master[{i}] -> Slots {first} - {last}"));
     }
     for (replica, master) in &roles.replicas {
         let (replica, master) = (nodes[*replica].peer.address(), nodes[*master].peer.address());
-        console.say(format_args!("Adding replica {replica} to {master}"));
+        console.detail(format_args!("Adding replica {replica} to {master}"));
+    }
+    if !console.is_verbose() {
+        outline(console, &nodes, &roles, &shares);
     }
     if !roles.replicas.is_empty() {
-        console.say(format_args!(">>> Trying to optimize slaves allocation for anti-affinity"));
+        console.detail(format_args!(">>> Trying to optimize slaves allocation for anti-affinity"));
         if offending(&hosts, &roles) == (0, 0) {
-            console.say(format_args!("[OK] Perfect anti-affinity obtained!"));
+            console.detail(format_args!("[OK] Perfect anti-affinity obtained!"));
         } else {
             console.say(format_args!("[WARNING] Some slaves are in the same host as their master"));
         }
@@ -180,10 +187,23 @@ fn form(console: &mut dyn Console, run: &mut Run, survey: &mut Survey, wanted: &
     configure(console, survey, &mut nodes, &plan)
 }
 
+/// Prints a line for each of the first shards.
+fn outline(console: &mut dyn Console, nodes: &[Newcomer], roles: &Roles, shares: &[(u16, u16)]) {
+    const MAX_LISTED: usize = 6;
+    let shards = Vec::from_iter(roles.masters.iter().zip(shares).map(|(&master, (first, last))| {
+        let replicas = roles.replicas.iter().filter(|it| it.1 == master);
+        let replicas =
+            String::from_iter(replicas.map(|it| format!(", replica {}", nodes[it.0].peer.address())));
+        format!("slots {first}-{last}: master {}{replicas}", nodes[master].peer.address())
+    }));
+    let lines = crate::text::list("Creating these shards takes a few seconds", &shards, MAX_LISTED);
+    console.say(format_args!("{}", lines.join("\n")));
+}
+
 fn show(console: &mut dyn Console, nodes: &[Newcomer], roles: &Roles, shares: &[(u16, u16)]) {
     for (&i, &(first, last)) in roles.masters.iter().zip(shares) {
         let set = set_of(first..=last);
-        console.say(format_args!(
+        console.detail(format_args!(
             "M: {} {}\n   slots:{} ({} slots) master",
             nodes[i].id,
             nodes[i].peer.address(),
@@ -192,7 +212,7 @@ fn show(console: &mut dyn Console, nodes: &[Newcomer], roles: &Roles, shares: &[
         ));
     }
     for &(i, master) in &roles.replicas {
-        console.say(format_args!(
+        console.detail(format_args!(
             "S: {} {}\n   replicates {}",
             nodes[i].id,
             nodes[i].peer.address(),

@@ -12,6 +12,7 @@ use crate::admin::manager::{
     AGREEMENT, Console, Member, MoveOptions, PlanFirst, Survey, WayOn, copies, failed, jobs, quote, set_of,
     within,
 };
+use crate::admin::planner::AcceptedRisks;
 use crate::admin::readiness::{self, Filling, Lack, NextMove, Readiness, Reason};
 use crate::admin::reshard::{Access, Checked, LargeKeys, Move};
 
@@ -38,6 +39,7 @@ pub(super) struct Gate {
     scope: Scope,
     stall_time: Duration,
     accepts_evictions: bool,
+    accepted: AcceptedRisks,
     access: Access,
     /// The addresses at which a survey can begin.
     entries: Vec<String>,
@@ -61,6 +63,7 @@ impl Gate {
             scope: if how.plan_first == PlanFirst::Nothing { Scope::HandOver } else { Scope::All },
             stall_time,
             accepts_evictions: false,
+            accepted: AcceptedRisks::default(),
             access: Access { patience: survey.access.patience.min(REPLY_TIMEOUT), ..survey.access.clone() },
             entries: [survey.entry.clone()].into_iter().chain(others).collect(),
             shards: jobs::all_shards(survey),
@@ -80,6 +83,11 @@ impl Gate {
     /// Makes the checks measure the keys that a plan has left out.
     pub(super) fn complete(&mut self, checked: &Checked) {
         self.large_keys = checked.is_sample.then(|| checked.large_keys.clone());
+    }
+
+    /// Returns this gate for an operator that accepts these risks.
+    pub(super) fn accepting(self, accepted: AcceptedRisks) -> Self {
+        Self { accepted, ..self }
     }
 
     /// Returns this gate for finishing the moves that an earlier run has left open.
@@ -227,6 +235,7 @@ impl Gate {
             let (lack, why) = match ask(&mut survey) {
                 Ok(Readiness { mut reasons, .. }) => {
                     reasons.retain(|reason| reason.stops_change() && counts(reason));
+                    reasons.retain(|reason| !self.accepted.covers(reason));
                     if reasons.is_empty() {
                         self.survey = Some(survey);
                         return Ok(!told.is_empty());

@@ -27,8 +27,6 @@ use crate::admin::readiness::Needs;
 use crate::admin::reshard::{Access, Checked, Move, MoveStep, Operator, has_saved_journals};
 use crate::text::list;
 
-/// The greatest number of pairs of masters that a short answer names.
-const MAX_LISTED_PAIRS: usize = 3;
 /// A guarded move can have one slot in each group. Readiness is asked again after the slots that it has
 /// cleared or this number of batches, because the move waits for the replicas by itself.
 const BATCHES_BETWEEN_CHECKS: usize = 64;
@@ -195,7 +193,7 @@ pub fn rebalance_with(
             return Ok("No slot had to move.".into());
         }
         let (count, total) = (shares.involved.len(), shares.total);
-        console.say(format_args!(">>> Rebalancing across {count} nodes. Total weight = {total:.2}"));
+        console.detail(format_args!(">>> Rebalancing across {count} nodes. Total weight = {total:.2}"));
         for t in &shares.transfers {
             let (from, to) = (shares.involved[t.from].address(), shares.involved[t.to].address());
             console.detail(format_args!("Moving {} slots from {from} to {to}", t.slots));
@@ -210,7 +208,7 @@ pub fn rebalance_with(
     })
 }
 
-/// Prints the ranges that move between each pair of masters.
+/// Prints the ranges that move between each pair of masters. A short answer has one line.
 fn show_ranges(console: &mut dyn Console, survey: &Survey, plan: &[Move]) {
     let mut pairs: BTreeMap<[NodeId; 2], Vec<u16>> = BTreeMap::new();
     plan.iter().for_each(|it| pairs.entry([it.from, it.to]).or_default().push(it.slot));
@@ -219,8 +217,22 @@ fn show_ranges(console: &mut dyn Console, survey: &Survey, plan: &[Move]) {
     let lines = Vec::from_iter(pairs.into_iter().map(|([from, to], slots)| {
         format!("{} from {} to {}", jobs::shown(&set_of(slots)), survey.called(&from), survey.called(&to))
     }));
-    let most = if console.is_verbose() { lines.len() } else { MAX_LISTED_PAIRS };
-    console.say(format_args!("{}", list("To move", &lines, most).join("\n")));
+    let named = |end: fn(&Move) -> NodeId| match Vec::from_iter(BTreeSet::from_iter(plan.iter().map(end)))[..]
+    {
+        [one] => survey.called(&one),
+        ref several => counted(several.len(), "master"),
+    };
+    let text = match &lines[..] {
+        _ if console.is_verbose() => list("To move", &lines, lines.len()).join("\n"),
+        [one] => format!("To move: {one}"),
+        _ => format!(
+            "To move: {} from {} to {}",
+            counted(plan.len(), "slot"),
+            named(|it| it.from),
+            named(|it| it.to)
+        ),
+    };
+    console.say(format_args!("{text}"));
 }
 
 /// Plans the moves, and returns the way in which they are made.
@@ -248,7 +260,9 @@ fn plan_and_choose(
 }
 
 fn gate(survey: &Survey, options: &MigrationOptions) -> Gate {
-    Gate::new(survey, &options.moves, options.stall_time).with_evictions(options.accept_evictions)
+    Gate::new(survey, &options.moves, options.stall_time)
+        .with_evictions(options.accept_evictions)
+        .accepting(options.accepted)
 }
 
 /// Makes the moves in the chosen way.

@@ -8,7 +8,7 @@ use slotproof_model::recipe::Atomic;
 
 use crate::admin::manager::{Console, MoveOptions, PlanFirst, Survey, failed, jobs};
 use crate::admin::observe::Reading;
-use crate::admin::planner::{MoveTerms, Strategy};
+use crate::admin::planner::{AcceptedRisks, MoveTerms, Strategy};
 use crate::admin::reshard::Move;
 
 /// All options of `reshard` and `rebalance`. Begin with the default, and set fields.
@@ -27,6 +27,8 @@ pub struct MigrationOptions {
     /// Whether a target may evict keys to make room. Then slots move key by key, unless the atomic
     /// migration is chosen, because a hand-over is undone at a full target.
     pub accept_evictions: bool,
+    /// The other risks that do not stop the move.
+    pub accepted: AcceptedRisks,
 }
 
 impl Default for MigrationOptions {
@@ -37,6 +39,7 @@ impl Default for MigrationOptions {
             stall_time: Duration::from_secs(300),
             max_rate: None,
             accept_evictions: false,
+            accepted: AcceptedRisks::default(),
         }
     }
 }
@@ -83,6 +86,7 @@ impl MigrationOptions {
             strategy: self.wanted()?,
             max_rate: self.max_rate,
             accept_evictions: self.accept_evictions,
+            accepted: self.accepted,
         })
     }
 

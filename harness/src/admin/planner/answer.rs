@@ -173,7 +173,14 @@ impl Answer {
 
     /// Returns the lines that say what the worlds rest on.
     pub(super) fn basis(&self) -> Vec<String> {
-        self.totals().into_iter().chain(self.conditions().lines()).collect()
+        let stored = self.trials.iter().filter(|it| it.is_stored).map(|it| {
+            format!("    {}: {} ({} states).", if_fault(&it.fault), it.harm().sentence(), it.states)
+        });
+        let mut stored = Vec::from_iter(stored);
+        if !stored.is_empty() {
+            stored.insert(0, "These verdicts are stored, and slotproof plan shows their conditions:".into());
+        }
+        self.totals().into_iter().chain(stored).chain(self.conditions().lines()).collect()
     }
 
     /// Returns the worlds whose harm is due to the change, and is not known from a simpler world.
@@ -293,7 +300,7 @@ impl Answer {
         self.of_change().filter(|it| !it.is_of_setup).map(Tried::harm).max().unwrap_or_default()
     }
 
-    fn why_unknown(&self) -> String {
+    pub(super) fn why_unknown(&self) -> String {
         let first = |is_it: fn(&Tried) -> bool| {
             self.trials.iter().filter(|it| is_it(it)).find_map(|it| it.bounds.first())
         };

@@ -115,6 +115,31 @@ impl<'a> Cast<'a> {
         Self { nodes, settings, classes, epochs, forced: Vec::new() }
     }
 
+    /// Returns the cast of a change of members: the nodes with `roles`, and then the other `ids` by
+    /// their epochs. It is `None` if two masters can get one epoch, because names decide then.
+    ///
+    /// Here only an election gives a new epoch, and a node that is fresh or reset has the epoch 0.
+    pub(super) fn of_members(snapshot: &'a Cluster, roles: &[NodeId], ids: &[NodeId]) -> Option<Self> {
+        let mut nodes = Vec::from_iter(snapshot.nodes.iter().filter(|n| ids.contains(&n.id)));
+        nodes.sort_by_key(|n| (roles.iter().position(|id| *id == n.id).unwrap_or(roles.len()), n.epoch));
+        let is_fresh = |n: &Node| n.view.len() == 1 && n.current_epoch == 0 && n.slots.is_empty();
+        let members = Vec::from_iter(nodes.iter().copied().filter(|n| !is_fresh(n)));
+        let mut taken = BTreeSet::from([0]);
+        let is_known = |master: &Node| members.iter().all(|n| n.current_epoch >= master.epoch);
+        if !members
+            .iter()
+            .filter(|n| n.is_master())
+            .all(|n| !n.slots.is_empty() && is_known(n) && taken.insert(n.epoch))
+        {
+            return None;
+        }
+        let mut classes = classes(&nodes, |_| 0);
+        classes.sort_by(|a, b| a.owners.cmp(&b.owners));
+        let settings = nodes.iter().map(|n| snapshot.settings_of(n)).collect();
+        // A fresh node learns the current epoch before it can take one, so no gap below matters.
+        Some(Self { nodes, settings, classes, epochs: scale(&members), forced: Vec::new() })
+    }
+
     /// Returns the name of a node in the small cluster.
     pub(super) fn name(&self, id: &NodeId) -> String {
         self.known_name(id).unwrap_or_else(|| "nobody".into())

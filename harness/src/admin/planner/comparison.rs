@@ -187,13 +187,17 @@ impl Comparison {
             Safer::Unknown => "It is not known which method is safer on this cluster",
             Safer::NotCompared => "The other method was not explored",
         };
-        let way = match self.protocol {
+        lines.push(format!("In this plan the slots move {}. {result}: {}.", self.in_words(), self.reason));
+        lines
+    }
+
+    /// Says how the slots move.
+    pub(super) fn in_words(&self) -> &'static str {
+        match self.protocol {
             None => "key by key",
             Some(name) if name == Atomic::HandOver.name() => "by hand-over",
             Some(_) => "by atomic migration",
-        };
-        lines.push(format!("In this plan the slots move {way}. {result}: {}.", self.reason));
-        lines
+        }
     }
 
     /// Returns the comparison as lines of text.

@@ -72,6 +72,9 @@ impl Costs {
         bytes_per_second: 60e6,
         ..Self::IN_GROUPS
     };
+    /// A full copy to a new node, and the comparison of its keys. A master delays a copy by 5 s.
+    pub(super) const REPLACEMENT: Self =
+        Self { seconds_per_pair: 10.0, bytes_per_second: 30e6, ..Self::IN_GROUPS };
     /// `redis-cli` and `valkey-cli`, with ten keys in a batch.
     pub(super) const OF_CLI: Self = Self {
         trips_per_slot: 12.0,

@@ -60,6 +60,12 @@ pub struct Removable {
     pub remedy: String,
     /// The commands for that, without the options for TLS. Words in capitals such as `NEW_NODE` must be replaced.
     pub commands: Vec<String>,
+    /// The risk, the remedy and its cost in one line.
+    #[serde(skip)]
+    pub(super) in_short: String,
+    /// Whether the remedy makes a failover possible, which has risks of its own.
+    #[serde(skip)]
+    pub(super) adds_failover: bool,
 }
 
 /// The nodes of a cluster, and the shards that a change concerns.
@@ -195,42 +201,48 @@ impl Exposure {
     pub(super) fn removable(&self, entry: &str, faults: Faults) -> Vec<Removable> {
         let call = |words: &str| format!("slotproof cluster call {}{} {words}", self.login, quote(entry));
         let mut all = Vec::new();
-        let mut add = |risk: String, remedy: &str, commands: Vec<String>| {
-            all.push(Removable { risk, remedy: remedy.into(), commands });
+        let removable = |risk: String, remedy: &str, in_short: &str, commands: Vec<String>| Removable {
+            risk,
+            remedy: remedy.into(),
+            in_short: in_short.into(),
+            commands,
+            adds_failover: false,
         };
-        let settings = match (faults.power_failures > 0, self.concerned().all(|n| n.is_slotproof)) {
-            (true, _) => "appendonly yes appendfsync always no-appendfsync-on-rewrite no",
-            (false, true) => "appendonly yes",
-            (false, false) => "appendonly yes appendfsync always",
+        let syncs = "an fsync before each reply";
+        let (settings, cost) = match (faults.power_failures > 0, self.concerned().all(|n| n.is_slotproof)) {
+            (true, _) => ("appendonly yes appendfsync always no-appendfsync-on-rewrite no", syncs),
+            (false, true) => ("appendonly yes", "each write goes to a file"),
+            (false, false) => ("appendonly yes appendfsync always", syncs),
         };
         let weak = [Files::Snapshots, Files::WrittenLate, Files::SyncedLate];
         for files in weak.into_iter().filter(|files| files.loses(Faults { crashes: 1, ..faults })) {
             let (Some(nodes), [event, loss, cause]) = (self.with_files(files), files.loss()) else {
                 continue;
             };
-            add(
+            all.push(removable(
                 format!("A {event} of {nodes} can lose {loss}: {cause}"),
                 "Set this, also in the nodes' configuration",
+                &format!("A {event} can lose writes. Set this, also in the configuration (cost: {cost})"),
                 vec![call(&format!("CONFIG SET {settings}"))],
-            );
+            ));
         }
         if let Some(nodes) = self.with_files(Files::Unfinished) {
-            add(
-                format!(
+            all.push(removable(                format!(
                     "The append-only file of {nodes} awaits a rewrite. If that is the first one, a restart can lose all keys"
                 ),
                 "Wait until this shows no rewrite, and repeat a failed one by BGREWRITEAOF",
-                vec![call("INFO persistence")],
-            );
+"A restart during the first rewrite can lose all keys. Wait until this shows no rewrite",
+                vec![call("INFO persistence")],));
         }
         if let Some(nodes) = self.with_files(Files::Unshown) {
-            add(
+            all.push(removable(
                 format!(
                     "A restart may not keep the data of {nodes}: `appendonly` or `appendfsync` is not shown"
                 ),
                 "Read them as a user with +config|get",
+                "A restart may lose writes. Read the settings as a user with +config|get",
                 vec![call("CONFIG GET 'append*'")],
-            );
+            ));
         }
         let is_alone = |n: &&Exposed| {
             n.master.is_none() && !n.has_replica && (n.has_slots || self.shards.contains(&n.id))
@@ -244,18 +256,21 @@ impl Exposure {
             )
         };
         if let Some(nodes) = several(alone.clone()) {
-            add(
+            let replica = removable(
                 format!("A permanent failure of {nodes} loses keys"),
                 if alone.clone().count() > 1 { "Add a replica to each" } else { "Add a replica" },
+                &format!("No replica protects {nodes}. Add one (cost: a node for each master)"),
                 alone.map(join).collect(),
             );
+            all.push(Removable { adds_failover: true, ..replica });
         }
         if let Some(nodes) = several(self.concerned().filter(|n| n.can_be_hardened)) {
-            add(
+            all.push(removable(
                 format!("The rules of {nodes} have the known bugs of another server"),
                 HARDEN,
+                "Some nodes imitate the bugs of another server. Change their rules (cost: a restart of each)",
                 vec![HARDENED_NODE.into()],
-            );
+            ));
         }
         all
     }

@@ -102,7 +102,7 @@ impl Successor {
     }
 
     /// Returns the nodes of a world with this number of voting masters, or with all if there are fewer.
-    fn cast<'a>(&self, snapshot: &'a Cluster, voters: usize) -> Cast<'a> {
+    fn cast<'a>(&self, snapshot: &'a Cluster, voters: usize, way: &Way) -> Cast<'a> {
         let mut ids = vec![self.master, self.replica];
         let partners = self.partners.iter().filter(|id| ![self.master, self.replica].contains(id));
         ids.extend(partners.take(MAX_PARTNERS));
@@ -112,6 +112,12 @@ impl Successor {
             if is_needed && !ids.contains(&voter.id) {
                 ids.push(voter.id);
             }
+        }
+        if way.by_role
+            && self.open.is_empty()
+            && let Some(cast) = Cast::of_members(snapshot, &ids[..2], &ids)
+        {
+            return cast;
         }
         Cast::new(snapshot, &ids, |slot| if self.open.contains(&slot) { OPEN } else { 0 })
     }
@@ -214,7 +220,7 @@ impl Part for Successor {
     }
 
     fn trials(&self, snapshot: &Cluster, faults: Faults, way: &Way) -> Vec<Trial> {
-        let cast = self.cast(snapshot, 3);
+        let cast = self.cast(snapshot, 3, way);
         let quiet = self.draft(&cast, way);
         // S6m excuses writes that are lost because replication is asynchronous. If nothing fails,
         // the change itself is the reason for such a loss.
@@ -223,7 +229,7 @@ impl Part for Successor {
         // With a client, a late heartbeat makes a world of more than a million states.
         let mut trials =
             vec![Trial::new("", &strict), Trial::late_heartbeat(&Draft { clients: 0, ..strict })];
-        let larger = self.cast(snapshot, 5);
+        let larger = self.cast(snapshot, 5, way);
         let has_five = snapshot.voters().count() + usize::from(self.master_is_down) >= 5;
         for crashes in combinations(&self.crashes(snapshot, &cast), faults.crashes) {
             trials.extend(self.with_crashes(&quiet, &crashes));

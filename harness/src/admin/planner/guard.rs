@@ -5,6 +5,8 @@
 
 use std::io;
 
+use super::accepted::{AcceptedRisks, Risk};
+use super::briefing;
 use super::effort::with_processor_time;
 use super::moves::{Choice, Moves};
 use super::tried::{Harm, Tried};
@@ -13,7 +15,8 @@ use crate::admin::manager::replacement::Replacement;
 use crate::admin::manager::{Console, MoveOptions, PlanFirst, Survey, WayOn, accepted};
 use crate::admin::reshard::Move;
 use crate::report::check::limits::Limit;
-use crate::text::wrapped;
+
+const USUAL_RISK: &str = "a crash can lose unsaved or unreplicated writes";
 
 /// Returns the way in which the slots are to move. Returns an error if they can lose keys in this way,
 /// or hide them from clients. An operator at a terminal may accept what only happens if something crashes
@@ -35,10 +38,7 @@ pub(crate) fn choose(
         PlanFirst::Nothing => {
             return match Moves::read(survey, moves, Tool::Slotproof, terms) {
                 Ok((moves, _)) => {
-                    moves
-                        .removable()
-                        .iter()
-                        .for_each(|lines| console.say(format_args!("{}", wrapped(lines))));
+                    console.say(format_args!("{}", briefing::without_plan(&moves.removable()).join("\n")));
                     Ok(Choice { atomic: moves.without_plan(survey)?, ..Choice::default() })
                 }
                 // A node that does not show its version may lack the atomic migration.
@@ -53,7 +53,7 @@ pub(crate) fn choose(
         PlanFirst::WithoutFaults => 0,
         PlanFirst::WithCrash => 1,
     };
-    console.say(format_args!(">>> Planning: can clients lose keys while these slots move?"));
+    console.detail(format_args!(">>> Planning: can clients lose keys while these slots move?"));
     let faults = Faults { crashes, ..Faults::default() };
     let limits = Limits { faults, by: By::Slotproof, time: how.plan_time };
     let (report, choice) = with_processor_time(console, limits, |limits| {
@@ -61,16 +61,16 @@ pub(crate) fn choose(
         if let (Err(e), Strategy::Atomic) = (&read, wanted) {
             return Err(io::Error::new(e.kind(), format!("{e}\nNo slot was moved")));
         }
-        read.and_then(|(moves, facts)| moves.without_comparison().plan(survey, &facts, limits)).map_err(|e| {
-            let text = format!(
-                "{e}\nNo slot was moved. With --no-plan the slots are moved without a plan and its checks"
-            );
-            WayOn::Repeat.after(&io::Error::new(e.kind(), text))
-        })
+        read.and_then(|(moves, facts)| moves.without_comparison().plan(survey, &facts, limits))
+            .map_err(|e| WayOn::Repeat.after(&io::Error::new(e.kind(), format!("{e}\nNo slot was moved"))))
     })?;
-    let words =
-        Words { nothing: "no slot was moved", done: "the slots are moved", question: "Move the slots" };
-    judge(console, &report, &survey.entry, how, &words).map(|()| choice)
+    let words = Words {
+        nothing: "no slot was moved",
+        done: "the slots are moved",
+        question: "Move the slots",
+        usual_risk: USUAL_RISK,
+    };
+    judge(console, &report, &survey.entry, (how, terms.accepted), &words).map(|()| choice)
 }
 
 /// Returns an error if the new node of a replacement cannot hold the data, or the steps can lose keys.
@@ -81,24 +81,30 @@ pub(crate) fn allow_replacement(
     console: &mut dyn Console,
     replacement: &mut Replacement,
     how: &MoveOptions,
+    risks: AcceptedRisks,
 ) -> io::Result<()> {
     let crashes = match how.plan_first {
         PlanFirst::Nothing => return Ok(()),
         PlanFirst::WithoutFaults => 0,
         PlanFirst::WithCrash => 1,
     };
-    console.say(format_args!(">>> Planning: can the new node hold the data, and can clients lose keys?"));
+    console.detail(format_args!(">>> Planning: can the new node hold the data, and can clients lose keys?"));
     let faults = Faults { crashes, ..Faults::default() };
     let limits = Limits { faults, by: By::Slotproof, time: how.plan_time };
-    let plan = |limits: &Limits| Ok((super::replace::plan(replacement, limits)?, ()));
-    let (report, ()) = with_processor_time(console, limits, plan).map_err(|e| {
-        let text =
-            format!("{e}\nNothing was changed. With --no-plan the node is replaced without these checks");
-        WayOn::Repeat.after(&io::Error::new(e.kind(), text))
-    })?;
-    let words =
-        Words { nothing: "nothing was changed", done: "the node is replaced", question: "Replace the node" };
-    judge(console, &report, &replacement.survey.entry, how, &words)
+    let plan = |limits: &Limits| Ok((super::replace::plan(replacement, limits, Some(risks))?, ()));
+    let (report, ()) = with_processor_time(console, limits, plan)
+        .map_err(|e| WayOn::Repeat.after(&io::Error::new(e.kind(), format!("{e}\nNothing was changed"))))?;
+    let usual_risk = match replacement.needs_failover() {
+        true => "a crash can lose unsaved or unreplicated writes, or stop the shard until you promote a node",
+        false => USUAL_RISK,
+    };
+    let words = Words {
+        nothing: "nothing was changed",
+        done: "the node is replaced",
+        question: "Replace the node",
+        usual_risk,
+    };
+    judge(console, &report, &replacement.survey.entry, (how, risks), &words)
 }
 
 /// The parts of sentences that name a change.
@@ -106,6 +112,8 @@ struct Words {
     nothing: &'static str,
     done: &'static str,
     question: &'static str,
+    /// What a crash can cost although the change is safe.
+    usual_risk: &'static str,
 }
 
 /// Prints the verdict of a plan. Returns an error unless the change is safe, or the operator accepts it.
@@ -113,53 +121,74 @@ fn judge(
     console: &mut dyn Console,
     report: &Report,
     entry: &str,
-    how: &MoveOptions,
+    (how, risks): (&MoveOptions, AcceptedRisks),
     words: &Words,
 ) -> io::Result<()> {
-    let Words { nothing, done, question } = words;
-    let plan = format!("`slotproof plan {entry}` with the same change");
-    let text =
-        if console.is_verbose() { report.briefly() } else { report.verdict_with_reasons(report.mark()) };
-    console.say(format_args!("{text}"));
-    console.detail(format_args!("{plan} shows the details, and has the options for other faults."));
-    let answer = &report.answer;
-    let refuse = |why: &str, option: &str, next: WayOn| {
-        Err(next.after(&io::Error::other(format!("{why}, so {nothing}. With {option} {done} nevertheless"))))
+    let Words { nothing, done, question, usual_risk } = words;
+    let lines = match console.is_verbose() {
+        true => vec![
+            report.briefly(),
+            format!(
+                "`slotproof plan {entry}` with the same change shows the details, and has the options for other faults."
+            ),
+            report.remaining_risk(usual_risk),
+        ],
+        false => report.briefing(usual_risk),
     };
-    if answer.without_faults >= Harm::Unreachable {
-        return refuse("this would not be safe, even if nothing fails", "--no-plan", WayOn::ReadPlan);
-    }
-    if let Some(question) = report.unchecked.first() {
-        return refuse(&format!("it is not known {question}"), "--no-plan", WayOn::Repeat);
-    }
-    let mut open = answer.trials.iter().filter(|tried| !tried.complete);
-    if let Some(tried) = open
-        .clone()
-        .find(|tried| tried.is_without_fault() && (tried.has_world() || tried.stopped_by.is_some()))
-    {
-        return refuse(
-            &format!("it is not known whether this is safe even if nothing fails: {}", why_open(tried)),
-            "--no-plan",
-            if tried.stopped_by == Some(Limit::Time) { WayOn::MoreTime } else { WayOn::ReadPlan },
-        );
-    }
-    let is_safe = answer.worst_of_search() < Harm::Unreachable;
-    let risk = match open.next() {
-        _ if !report.needs_accept_crashes => return Ok(()),
-        _ if !is_safe => "this would not be safe if something crashes meanwhile".into(),
-        Some(tried) => format!(
-            "it is not known whether this is safe if something crashes meanwhile: {}",
-            why_open(tried)
-        ),
-        None => return Ok(()),
+    lines.iter().for_each(|line| console.say(format_args!("{line}")));
+    let refuse = |why: &str, options: &str, next: WayOn| {
+        Err(next.after(&io::Error::other(format!("{why}, so {nothing}. With {options} {done} nevertheless"))))
     };
-    if how.plan_first == PlanFirst::WithoutFaults
-        || !how.yes && accepted(console, false, &format!("{question} nevertheless (yes/no)? "))?
-    {
-        return Ok(());
+    let of_crash = objection_to_crashes(report).filter(|_| how.plan_first != PlanFirst::WithoutFaults);
+    let mut objections = objections(report);
+    objections.retain(|(risk, ..)| !risks.has(*risk));
+    if let Some((_, why, next)) = objections.first() {
+        // The advice has all options at once, so that it does not lead to the next refusal.
+        let all = objections.iter().fold(AcceptedRisks::default(), |all, (risk, ..)| all.with(*risk));
+        let crashes = if of_crash.is_some() { " --accept-crashes" } else { "" };
+        return refuse(why, &format!("--accept-risk {all}{crashes}"), *next);
     }
-    let next = if is_safe && report.needs_more_time() { WayOn::MoreTime } else { WayOn::AcceptCrashes };
-    refuse(&risk, "--accept-crashes", next)
+    match of_crash {
+        Some((why, next))
+            if how.yes || !accepted(console, false, &format!("{question} nevertheless (yes/no)? "))? =>
+        {
+            refuse(&why, "--accept-crashes", next)
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Returns each cause for a refusal that needs no crash, with its sentence and the way on.
+fn objections(report: &Report) -> Vec<(Risk, String, WayOn)> {
+    let losses =
+        report.answer.of_change().filter(|it| it.is_without_fault() && it.harm() >= Harm::Unreachable);
+    let losses = losses.map(|tried| {
+        let risk = if tried.has_world() { Risk::Races } else { Risk::LostWrites };
+        (risk, "this would not be safe, even if nothing fails".into(), WayOn::ReadPlan)
+    });
+    let unchecked =
+        report.unchecked.iter().map(|it| (Risk::Unchecked, format!("it is not known {it}"), WayOn::Repeat));
+    let is_open =
+        |it: &&Tried| !it.complete && it.is_without_fault() && (it.has_world() || it.stopped_by.is_some());
+    let open = report.answer.trials.iter().filter(is_open).map(|tried| {
+        let why = format!("it is not known whether this is safe even if nothing fails: {}", why_open(tried));
+        let next = if tried.stopped_by == Some(Limit::Time) { WayOn::MoreTime } else { WayOn::ReadPlan };
+        (Risk::Unexplored, why, next)
+    });
+    losses.chain(unchecked).chain(open).collect()
+}
+
+/// Returns why a change needs the consent to what a crash can do, and the way on.
+fn objection_to_crashes(report: &Report) -> Option<(String, WayOn)> {
+    if !report.needs_accept_crashes {
+        return None;
+    }
+    if report.answer.worst_of_search() >= Harm::Unreachable {
+        return Some(("this would not be safe if something crashes meanwhile".into(), WayOn::AcceptCrashes));
+    }
+    let why = why_open(report.answer.trials.iter().find(|tried| !tried.complete)?);
+    let next = if report.needs_more_time() { WayOn::MoreTime } else { WayOn::AcceptCrashes };
+    Some((format!("it is not known whether this is safe if something crashes meanwhile: {why}"), next))
 }
 
 /// Says why a part of a plan has no result.

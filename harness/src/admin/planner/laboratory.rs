@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use slotproof_model::check::scenario::{Evidence, Scenario};
 
+use super::stored;
 use super::trial::Trial;
 use super::tried::{Harm, Tried};
 use crate::report::check::limits::{Limit, Limits};
@@ -21,6 +22,7 @@ pub(super) struct Laboratory {
     until: Instant,
     threads: usize,
     pub(super) max_states: usize,
+    pub(super) uses_stored: bool,
     known: HashMap<Scenario, Result>,
 }
 
@@ -30,7 +32,13 @@ type Result = Arc<Run>;
 impl Laboratory {
     pub(super) fn new(time: Duration) -> Self {
         let threads = std::thread::available_parallelism().map_or(1, |n| n.get().min(4));
-        Self { until: Instant::now() + time, threads, max_states: MAX_STATES, known: HashMap::new() }
+        Self {
+            until: Instant::now() + time,
+            threads,
+            max_states: MAX_STATES,
+            uses_stored: false,
+            known: HashMap::new(),
+        }
     }
 
     /// Returns the time that is left.
@@ -89,6 +97,11 @@ impl Laboratory {
 
     /// Explores one scenario of a trial.
     fn exactly(&mut self, trial: &Trial, scenario: &Scenario, time: Duration) -> io::Result<Tried> {
+        if self.uses_stored
+            && let Some(tried) = stored::verdict(trial, scenario)
+        {
+            return Ok(tried);
+        }
         let known =
             self.known.get(scenario).filter(|known| known.findings.evidence != Evidence::CutOff).cloned();
         let checked = match known {

@@ -119,6 +119,11 @@ fn trials(quiet: &Draft<'_>, faults: Faults, copies: &[NodeId]) -> Vec<Trial> {
     trials
 }
 
+fn cast<'a>(snapshot: &'a Cluster, ids: &[NodeId], way: &Way) -> Cast<'a> {
+    let by_role = way.by_role.then(|| Cast::of_members(snapshot, ids, ids));
+    by_role.flatten().unwrap_or_else(|| Cast::new(snapshot, ids, |_| 0))
+}
+
 /// Returns the lines of those steps whose nodes are in the cast.
 fn script(cast: &Cast<'_>, steps: &[Step], way: &Way) -> Vec<String> {
     let is_cast = |step: &&Step| step.nodes().iter().all(|id| cast.nodes.iter().any(|n| n.id == *id));
@@ -147,7 +152,7 @@ impl Part for Joiner {
         let mut ids = vec![self.id, self.host];
         ids.extend(self.master);
         ids.extend(snapshot.voters().map(|n| n.id).find(|id| !ids.contains(id)));
-        let cast = Cast::new(snapshot, &ids, |_| 0);
+        let cast = cast(snapshot, &ids, way);
         let new = cast.name(&self.id);
         let script = script(&cast, &join(self.id, Some(self.host), self.master), way);
         let keys = a_key(&cast, |id| *id != self.id);
@@ -206,7 +211,7 @@ impl Part for Leaver {
         let mut ids = vec![self.id];
         let running = || snapshot.nodes.iter().filter(|n| !n.is_down);
         let roles = running().map(|n| Role { id: n.id, master: n.master, has_slots: !n.slots.is_empty() });
-        let steps = leave(self.id, &Vec::from_iter(roles)).unwrap_or_default();
+        let mut steps = leave(self.id, &Vec::from_iter(roles)).unwrap_or_default();
         // One replica of a master that leaves stands for all of them.
         ids.extend(
             steps.first().filter(|it| matches!(it, Step::Replicate(..))).iter().flat_map(|it| it.nodes()),
@@ -219,8 +224,14 @@ impl Part for Leaver {
         ids.extend(master.into_iter().chain(sibling.map(|n| n.id)));
         let others = Vec::from_iter(snapshot.voters().map(|n| n.id).filter(|id| !ids.contains(id)));
         ids.extend(others.iter().take(if ids.len() == 1 { 2 } else { 1 }));
-        let cast = Cast::new(snapshot, &ids, |_| 0);
+        let cast = cast(snapshot, &ids, way);
         let leaver = cast.name(&self.id);
+        if way.by_role {
+            // The command takes its order from a later survey, so that of this one means nothing.
+            for forgets in steps.chunk_by_mut(|a, b| matches!((a, b), (Step::Forget(..), Step::Forget(..)))) {
+                forgets.sort_by_key(|step| cast.name(&step.nodes()[0]));
+            }
+        }
         let script = script(&cast, &steps, way);
         let keys = a_key(&cast, |id| master.map_or(*id != self.id, |master| master == *id));
         let draft = Draft {

@@ -5,9 +5,12 @@
 //! with them. `preflight` adds whether the real nodes are ready. The answer says that nothing is lost, or what is lost, with the shortest way to the
 //! loss and a way to avoid it. **Every proposal was searched like the change itself.**
 //!
-//! A hand-over has no worlds: `handover` checks the assumptions of its theorem.
+//! A hand-over has no worlds: `handover` checks the assumptions of its theorem. A command that
+//! makes a change takes the verdicts of a healthy cluster's worlds from `stored`.
 
+mod accepted;
 mod answer;
+mod briefing;
 mod cast;
 mod cluster;
 mod comparison;
@@ -42,6 +45,7 @@ mod server;
 mod settings;
 mod slots;
 mod snapshot;
+mod stored;
 mod strategy;
 mod study;
 mod summary;
@@ -64,6 +68,7 @@ use crate::admin::manager::{self, Health, Survey, copies};
 use crate::admin::readiness;
 use crate::admin::reshard::{Access, Move};
 
+pub use accepted::AcceptedRisks;
 pub use answer::{Answer, Remedy};
 use cluster::Cluster;
 pub use comparison::{Comparison, Loss, Outcome, Safer};

@@ -7,14 +7,15 @@ use std::time::Instant;
 
 use slotproof_model::recipe::Atomic;
 
+use super::accepted::{AcceptedRisks, Risk};
 use super::cluster::Cluster;
 use super::comparison::{Comparison, Outcome, Safer, clients_notice, compare};
 use super::estimate::{Costs, Estimate, Load, round_trip};
+use super::exposure::Removable;
 use super::notes::Notes;
 use super::preflight::ByWay;
 use super::report::Report;
 use super::request::MoveTerms;
-use super::risks::removable_lines;
 use super::snapshot::Facts;
 use super::strategy::{Strategy, Tool};
 use super::tried::{Harm, Tried};
@@ -49,6 +50,8 @@ pub(super) struct Moves<'a> {
     notes: Notes,
     /// Whether the report is the answer of `slotproof plan`, and not only the permit for a move.
     compares: bool,
+    /// The risks to accept, if the slots can move in spite of all obstacles.
+    to_pass: Option<AcceptedRisks>,
 }
 
 impl<'a> Moves<'a> {
@@ -97,6 +100,7 @@ impl<'a> Moves<'a> {
             atomic,
             notes,
             compares: true,
+            to_pass: None,
         })
     }
 
@@ -105,10 +109,9 @@ impl<'a> Moves<'a> {
         Self { compares: false, ..self }
     }
 
-    /// Returns the first part of an answer without a plan, unless nothing can be removed.
-    pub(super) fn removable(&self) -> Option<Vec<String>> {
-        let all = self.notes.exposure.removable(&self.entry, Faults::default());
-        (!all.is_empty()).then(|| removable_lines(&all, true))
+    /// Returns the risks that an operator can remove, as far as they are known without a plan.
+    pub(super) fn removable(&self) -> Vec<Removable> {
+        self.notes.exposure.removable(&self.entry, Faults::default())
     }
 
     fn is_guarded(&self) -> bool {
@@ -149,7 +152,7 @@ impl<'a> Moves<'a> {
             && (self.wanted == Strategy::Atomic
                 || self.wanted == Strategy::Auto && self.tool.usual_way().is_none());
         let effort = if only_hands_over { readiness::BRIEF } else { readiness::THOROUGH };
-        let (mut ready, checked) = readiness::of_moves(survey, self.moves, effort)?;
+        let (mut ready, mut checked) = readiness::of_moves(survey, self.moves, effort)?;
         if self.terms.accept_evictions {
             let evicting =
                 BTreeSet::from_iter(ready.reasons.iter().filter(|it| it.is_eviction()).map(|it| it.node));
@@ -194,6 +197,10 @@ impl<'a> Moves<'a> {
                 &mut by_way.atomic,
             )?;
         }
+        self.notes.conditions.extend(self.terms.accepted.waive(&mut ready));
+        // A job must look for old keys itself then, because they would crash its target.
+        checked.targets_were_empty &= !self.terms.accepted.has(Risk::Data);
+        self.to_pass = AcceptedRisks::to_pass(&ready);
         preflight::note(ready, self.atomic == Ok(Atomic::HandOver), &mut self.notes, &mut by_way);
         let (report, atomic) = self.explore(&by_way, limits)?;
         Ok((report, Choice { atomic, checked }))
@@ -219,6 +226,10 @@ impl<'a> Moves<'a> {
 
     /// Returns the report of the way that is taken, with its atomic migration.
     fn explore(&self, by_way: &ByWay, limits: &Limits) -> io::Result<(Report, Option<Atomic>)> {
+        // Reads refuse no move.
+        if !self.compares {
+            return self.choose_way(by_way, limits);
+        }
         let begun = Instant::now();
         // Reads come last, and have only a small part of the time for certain.
         let (mut report, atomic) =
@@ -237,7 +248,8 @@ impl<'a> Moves<'a> {
         let needs_migrate = atomic.is_none() || fixed == Some(Strategy::KeyByKey);
         let obstacles =
             self.notes.obstacles.iter().chain(by_way.key_by_key.obstacles.iter().filter(|_| needs_migrate));
-        preflight::refuse(&obstacles.cloned().collect::<Vec<_>>())?;
+        preflight::refuse(&obstacles.cloned().collect::<Vec<_>>())
+            .map_err(|e| self.with_way_past(e, by_way))?;
         // The way, why it is the only one, and whether that is what an operator expects.
         let only = match (&self.atomic, asked, by_way.key_by_key.obstacles.first()) {
             (Err(why), ..) => Some((None, why.clone(), asked.is_some())),
@@ -279,6 +291,26 @@ impl<'a> Moves<'a> {
         Ok((self.with_comparison(report, atomic, (safer, reason), ways.into()), atomic))
     }
 
+    /// Adds to the error of some obstacles the options with which the slots move in spite of them.
+    fn with_way_past(&self, error: io::Error, by_way: &ByWay) -> io::Error {
+        let Some(mut risks) = self.to_pass.filter(|_| self.tool == Tool::Slotproof) else { return error };
+        let is_atomic = self.wanted == Strategy::Atomic;
+        let own = if is_atomic { &by_way.atomic } else { &by_way.key_by_key };
+        if own.losses.iter().any(|it| it.is_without_fault() && it.harm() >= Harm::Unreachable) {
+            risks = risks.with(Risk::LostWrites);
+        }
+        if !self.notes.unchecked.is_empty() || !own.unchecked.is_empty() {
+            risks = risks.with(Risk::Unchecked);
+        }
+        // No crash has been explored, so only these two methods are known to need no consent.
+        let hands_over = self.atomic == Ok(Atomic::HandOver) && self.wanted != Strategy::KeyByKey;
+        let is_free = hands_over && by_way.atomic.losses.is_empty() || self.is_guarded() && !is_atomic;
+        let crashes = if is_free { "" } else { " --accept-crashes" };
+        io::Error::other(format!(
+            "{error}\nWith --accept-risk {risks}{crashes} the slots are moved nevertheless."
+        ))
+    }
+
     /// Explores the way that the program takes in any case. The other one gets only what is known without a search.
     fn usual_way(
         &self,
@@ -313,8 +345,10 @@ impl<'a> Moves<'a> {
         let mut report = self.with_comparison(report, atomic, (safer, reason), ways.into());
         if let Some(comparison) = &mut report.migration {
             comparison.is_plain = !is_known_worse;
-            let has_choice =
-                atomic.is_none() && of_other.losses.iter().map(Tried::harm).all(|it| it < Harm::Unreachable);
+            let has_choice = atomic.is_none()
+                && of_other.obstacles.is_empty()
+                && of_other.unchecked.is_empty()
+                && of_other.losses.iter().map(Tried::harm).all(|it| it < Harm::Unreachable);
             comparison.atomic_advice = has_choice.then(|| self.atomic_advice());
         }
         Ok((report, atomic))
@@ -325,8 +359,8 @@ impl<'a> Moves<'a> {
             .estimate(self.atomic.as_ref().ok().copied())
             .map(|it| format!(" takes about {}, and", it.time()));
         format!(
-            "If they do not retry, or time matters most, prefer --migration atomic. It{} can lose keys in a crash at its \
-             end (slotproof explain H02 H03)",
+            "If they do not retry, or time matters most, use --migration atomic --accept-crashes. It{} can lose keys \
+             in a crash at its end (slotproof explain H02 H03)",
             time.unwrap_or_default()
         )
     }
@@ -344,7 +378,11 @@ impl<'a> Moves<'a> {
     }
 
     fn one_way(&self, atomic: Option<Atomic>, by_way: &ByWay, limits: &Limits) -> io::Result<Report> {
-        let way = Way { tool: self.tool, atomic, ..Way::default() };
+        let way = Way { tool: self.tool, atomic, uses_stored: !self.compares, ..Way::default() };
+        // No result of a crash stops a guarded move, so its command explores none.
+        let skips_crashes = !self.compares && atomic.is_none() && self.is_guarded();
+        let limits =
+            &Limits { faults: if skips_crashes { Faults::default() } else { limits.faults }, ..*limits };
         let own = if atomic.is_some() { &by_way.atomic } else { &by_way.key_by_key };
         let mut notes = self.notes.clone().and(own.clone());
         let mut pairs = slots::pairs(self.moves);
@@ -372,10 +410,11 @@ impl<'a> Moves<'a> {
         ways: Vec<Outcome>,
     ) -> Report {
         let planned = strategy(atomic);
+        report.is_guarded = atomic.is_none() && self.is_guarded();
         report.estimate = self.estimate(atomic);
         // What a crash can do to a guarded move is the least on these servers, and a cluster without
         // replicas risks more. A refusal would only teach operators to accept every risk.
-        report.needs_accept_crashes &= atomic.is_some() || !self.is_guarded();
+        report.needs_accept_crashes &= !report.is_guarded;
         report.migration = Some(Comparison {
             clients_notice: clients_notice(atomic),
             atomic_advice: None,

@@ -6,14 +6,17 @@ use std::sync::Arc;
 
 use slotproof_model::{Flags, NodeId, SLOTS, SlotSet};
 
+use super::accepted::AcceptedRisks;
 use super::cluster::Cluster;
+use super::estimate::{Costs, Load, round_trip};
 use super::failover::Successor;
 use super::members::{Joiner, Leaver};
 use super::report::Report;
+use super::snapshot::Facts;
 use super::trial::Trial;
 use super::{Faults, Limits, Part, Way, doubts, preflight, study};
-use crate::admin::manager::Seen;
 use crate::admin::manager::replacement::{Replacement, Stage};
+use crate::admin::manager::{Seen, bytes, counted};
 use crate::admin::readiness;
 use crate::admin::reshard::Access;
 
@@ -26,36 +29,68 @@ pub fn report_replacement(old: &str, new: &str, access: &Access, limits: &Limits
     let found = Replacement::find(old, new, access)?;
     let mut replacement =
         found.ok_or_else(|| io::Error::other(format!("{old} has left the cluster of {new} already")))?;
-    plan(&mut replacement, limits)
+    plan(&mut replacement, limits, None)
 }
 
-/// Plans the remaining steps of a replacement.
-pub(super) fn plan(replacement: &mut Replacement, limits: &Limits) -> io::Result<Report> {
+/// Plans the remaining steps of a replacement. The command that makes them gives the risks that it
+/// has `accepted`, and gets stored verdicts.
+pub(super) fn plan(
+    replacement: &mut Replacement,
+    limits: &Limits,
+    accepted: Option<AcceptedRisks>,
+) -> io::Result<Report> {
     let (cluster, facts) = Cluster::read(&mut replacement.survey)?;
     let mut notes = doubts::notes(&cluster, &facts);
-    preflight::note(readiness::of_replacement(replacement)?, false, &mut notes, &mut Default::default());
+    let mut ready = readiness::of_replacement(replacement)?;
+    notes.conditions.extend(accepted.unwrap_or_default().waive(&mut ready));
+    preflight::note(ready, false, &mut notes, &mut Default::default());
     let Replacement { old, new, source, stage, .. } = *replacement;
     let headline = format!("{} cannot take the place of {}:", cluster.address(&new), cluster.address(&old));
     readiness::refuse_because(&headline, &notes.obstacles)?;
-    let (mut parts, mut before): (Vec<Box<dyn Part>>, _) = (Vec::new(), Vec::new());
-    if matches!(stage, Stage::Join | Stage::Replicate) {
-        parts.push(Box::new(Joiner { id: new, host: old, master: source }));
-        before.push(Made::Joined { new, host: old, master: source });
-    }
+    let parts = parts([old, new], source, stage);
     if replacement.needs_failover() {
-        parts.push(Box::new(Later { part: Successor::agreed(new, old), before: before.clone() }));
-        before.push(Made::Promoted { new, old });
         notes.losses.extend(notes.exposure.loss_of_promotion(old, new, limits.faults));
     }
-    if parts.len() + usize::from(stage != Stage::Remove) > 1 {
+    if parts.len() + usize::from(stage != Stage::Remove) > 2 {
         notes.not_tried.push("a step of the replacement after a fault in an earlier step".into());
     }
     if replacement.needs_failover() && cluster.replicas_of(&old).iter().any(|n| n.id != new) {
         notes.not_tried.push("the other replicas of the shard during the failover".into());
     }
+    let way =
+        Way { tool: limits.by.into(), by_role: true, uses_stored: accepted.is_some(), ..Way::default() };
+    let mut report = study::answer(&cluster, &replacement.survey.entry, &parts, (limits, way), notes)?;
+    report.outline = outline(replacement, &facts);
+    Ok(report)
+}
+
+/// Returns the changes that are left at this stage. `source` is the master that has the data.
+pub(super) fn parts([old, new]: [NodeId; 2], source: Option<NodeId>, stage: Stage) -> Vec<Box<dyn Part>> {
+    let (mut parts, mut before): (Vec<Box<dyn Part>>, _) = (Vec::new(), Vec::new());
+    if matches!(stage, Stage::Join | Stage::Replicate) {
+        parts.push(Box::new(Joiner { id: new, host: old, master: source }));
+        before.push(Made::Joined { new, host: old, master: source });
+    }
+    if source == Some(old) {
+        parts.push(Box::new(Later { part: Successor::agreed(new, old), before: before.clone() }));
+        before.push(Made::Promoted { new, old });
+    }
     parts.push(Box::new(Later { part: Leaver { id: old, is_replaced: true, unlinked: Vec::new() }, before }));
-    let way = Way { tool: limits.by.into(), ..Way::default() };
-    study::answer(&cluster, &replacement.survey.entry, &parts, (limits, way), notes)
+    parts
+}
+
+/// Says what the remaining steps do, and how long they take.
+fn outline(it: &mut Replacement, facts: &Facts) -> Vec<String> {
+    let copy = it.source.filter(|_| it.stage != Stage::Remove).and_then(|source| {
+        let reading = facts.reading(&source)?;
+        let (keys, size) = (reading.keys()?, reading.number("used_memory")?);
+        let round_trip = round_trip(it.survey.peer(&source).ok()?);
+        let load = Load { pairs: 1, keys, bytes: size, round_trip, ..Load::default() };
+        let time = load.estimate(Costs::REPLACEMENT).time();
+        Some(format!("Copying and comparing {} ({}) takes about {time}.", counted(keys, "key"), bytes(size)))
+    });
+    let failover = if it.needs_failover() { "Writes wait during the failover. " } else { "" };
+    copy.into_iter().chain([format!("{failover}The old node leaves, and its keys are deleted.")]).collect()
 }
 
 /// A step that was made without a fault, and that all nodes have learned of.
@@ -106,6 +141,9 @@ fn announce(cluster: &mut Cluster, id: NodeId, unknown: Option<&Seen>) {
     let flags = if node.is_master() { Flags::MASTER } else { Flags::REPLICA };
     let (master, slots) = (node.master, Arc::new(node.slots.clone()));
     for viewer in &mut cluster.nodes {
+        if viewer.id == id {
+            viewer.epoch = epoch;
+        }
         if viewer.view.iter().all(|seen| seen.id != id) {
             viewer.view.extend(unknown.cloned());
         }

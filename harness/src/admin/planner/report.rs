@@ -64,6 +64,15 @@ pub struct Report {
     /// The theorem of the hand-over with its assumptions. `None` if no slots move by hand-over.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub theorem: Option<Theorem>,
+    /// Whether the slots move key by key, with the guards for Valkey and Redis.
+    #[serde(skip)]
+    pub(super) is_guarded: bool,
+    /// The steps and the time of a change that moves no slots.
+    #[serde(skip)]
+    pub(super) outline: Vec<String>,
+    /// The conditions of a verdict SAFE, apart from what a restart keeps.
+    #[serde(skip)]
+    pub(super) provisos: Vec<String>,
 }
 
 impl Report {
@@ -89,7 +98,11 @@ impl Report {
             Some(_) if !answer.has_worlds() => Evidence::Proved,
             _ => Evidence::Explored,
         };
+        notes.conditions.extend(notes.evicts.then(|| "no full node evicts keys".into()));
         Self {
+            is_guarded: false,
+            outline: Vec::new(),
+            provisos: notes.conditions,
             evidence,
             worlds,
             conditions: answer.conditions(),
@@ -153,7 +166,7 @@ impl Report {
     }
 
     /// Returns what `slotproof cluster` prints before the verdict.
-    pub(super) fn mark(&self) -> &'static str {
+    fn mark(&self) -> &'static str {
         if self.answer.safe && self.is_complete() { "[OK] " } else { "[WARNING] " }
     }
 

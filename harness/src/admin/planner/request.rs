@@ -3,6 +3,7 @@
 use std::num::NonZeroU32;
 use std::time::Duration;
 
+use super::accepted::AcceptedRisks;
 use super::faults::Faults;
 use super::strategy::{By, Strategy};
 use crate::admin::manager::{self, Add, Rebalance, Reshard};
@@ -43,6 +44,8 @@ pub struct MoveTerms {
     pub max_rate: Option<NonZeroU32>,
     /// Whether a target may evict keys to make room.
     pub accept_evictions: bool,
+    /// The other risks that do not stop the move.
+    pub accepted: AcceptedRisks,
 }
 
 impl From<Strategy> for MoveTerms {

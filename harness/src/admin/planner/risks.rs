@@ -44,6 +44,8 @@ impl Risks {
                         answer.evidence_of_remedy(remedy)
                     ),
                     commands: vec![command.clone()],
+                    in_short: answer.remedies[remedy].text.clone(),
+                    adds_failover: false,
                 }),
                 None => risks.added.push(risk(tried)),
             }
@@ -87,7 +89,7 @@ impl Risks {
 }
 
 /// Returns the first part of an answer. Each remedy follows all risks that it removes.
-pub(super) fn removable_lines(all: &[Removable], is_short: bool) -> Vec<String> {
+fn removable_lines(all: &[Removable], is_short: bool) -> Vec<String> {
     if all.is_empty() {
         return vec!["1. What you can remove: nothing was found".into()];
     }
@@ -106,7 +108,7 @@ pub(super) fn removable_lines(all: &[Removable], is_short: bool) -> Vec<String> 
 }
 
 /// Names a fault and its moment, then its effect, and then the hazard that explains it.
-fn risk(tried: &Tried) -> String {
+pub(super) fn risk(tried: &Tried) -> String {
     let cost = match tried.harm() {
         Harm::KeyLost => "a key can be lost",
         Harm::Unreachable => "a key can become unreachable",

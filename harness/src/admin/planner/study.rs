@@ -8,7 +8,7 @@ use std::io;
 use slotproof_model::check::scenario::Scenario;
 
 use super::cluster::{Cluster, MAX_LINEUPS};
-use super::crashes::includes;
+use super::crashes::{End, includes};
 use super::faults::REPLICATION_STREAM;
 use super::laboratory::Laboratory;
 use super::notes::Notes;
@@ -16,7 +16,7 @@ use super::report::Report;
 use super::server::RulesUsed;
 use super::trial::{Round, Trial};
 use super::tried::{Cause, Harm, Tried};
-use super::{Answer, Limits, Part, Way, remedy};
+use super::{Answer, Limits, Part, Way, remedy, stored};
 
 /// A world of one part of the change.
 struct World {
@@ -74,13 +74,32 @@ pub(super) fn answer(
     };
     // The replicas in the worlds of an atomic migration read an ordered stream.
     study.answer.not_tried.retain(|event| study.way.atomic.is_none() || event != REPLICATION_STREAM);
-    let worlds = study.worlds();
+    let mut worlds = study.worlds();
+    if study.way.uses_stored {
+        study.laboratory.uses_stored = true;
+        study.answer.decided += keep_one_stored_loss(&mut worlds);
+    }
     for group in worlds.chunk_by(|a, b| a.trial.round == b.trial.round) {
         study.explore(group)?;
     }
     notes.rules.extend(study.rules);
     notes.losses.extend((study.left_out > 0).then(|| Tried::left_out(study.left_out)));
     Ok(Report::new(study.answer, notes))
+}
+
+/// If a crash is known to lose a key, removes the other worlds with crashes, which can show nothing
+/// worse. Returns their number.
+fn keep_one_stored_loss(worlds: &mut Vec<World>) -> usize {
+    let loses = |World { trial, .. }: &World| {
+        matches!(trial.crashes[..], [("master", End::Restart)])
+            && stored::verdict(trial, &trial.scenario).is_some_and(|it| it.harm() == Harm::KeyLost)
+    };
+    let place = |world: &World| (world.lineup, world.part, world.number);
+    let before = worlds.len();
+    if let Some(kept) = worlds.iter().find(|world| loses(world)).map(place) {
+        worlds.retain(|world| world.trial.crashes.is_empty() || place(world) == kept);
+    }
+    before - worlds.len()
 }
 
 impl Study<'_> {
@@ -146,7 +165,7 @@ impl Study<'_> {
     fn record(&mut self, world: &World, mut tried: Tried) -> io::Result<Cause> {
         let cause = self.cause(&world.trial, &tried)?;
         tried.cause = cause;
-        if tried.harm() >= Harm::Unreachable && tried.cause == Cause::Change {
+        if tried.harm() >= Harm::Unreachable && tried.cause == Cause::Change && !tried.is_stored {
             let (part, place) = (&*self.parts[world.part], (world.number, tried.fault.as_str()));
             let found = remedy::find(
                 &mut self.laboratory,

@@ -22,12 +22,12 @@ impl Report {
     pub fn summary(&self) -> String {
         let answer = &self.answer;
         let lines = list(&format!("The change, as {} makes it", answer.by), &answer.change, MAX_PARTS);
-        format!("{}\n{}", wrapped(&lines), self.verdict_with_reasons(""))
+        format!("{}\n{}", wrapped(&lines), self.verdict_with_reasons())
     }
 
-    /// Returns the summary without the change. `mark` stands before the verdict.
-    pub(super) fn verdict_with_reasons(&self, mark: &str) -> String {
-        let mut lines = vec![format!("{mark}{}", self.verdict)];
+    /// Returns the summary without the change.
+    fn verdict_with_reasons(&self) -> String {
+        let mut lines = vec![self.verdict.clone()];
         lines.extend(folded(self.limits_of_verdict()));
         lines.extend(self.risks.lines(&self.answer, true));
         // The first and the third part name the masters without a replica.

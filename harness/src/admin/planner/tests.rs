@@ -20,7 +20,7 @@ use crate::admin::manager::{Seen, set_of};
 
 /// Returns a cluster in which all nodes agree. Each master has its slots and an epoch, and each
 /// replica follows a master.
-fn cluster(masters: &[(std::ops::Range<u16>, u64)], replicas: &[usize], rules: &str) -> Cluster {
+pub(super) fn cluster(masters: &[(std::ops::Range<u16>, u64)], replicas: &[usize], rules: &str) -> Cluster {
     let id = |n: usize| format!("{n:040x}").parse::<NodeId>().expect("a name");
     let nodes: Vec<(Option<usize>, SlotSet, u64)> = masters
         .iter()
@@ -59,9 +59,9 @@ fn cluster(masters: &[(std::ops::Range<u16>, u64)], replicas: &[usize], rules: &
 }
 
 /// Longer than any machine needs, so that a verdict does not depend on its speed.
-const UNLIMITED: Duration = Duration::from_secs(1_000_000);
+pub(super) const UNLIMITED: Duration = Duration::from_secs(1_000_000);
 
-const ONE_CRASH: Faults = Faults { crashes: 1, power_failures: 0, cuts: 0 };
+pub(super) const ONE_CRASH: Faults = Faults { crashes: 1, power_failures: 0, cuts: 0 };
 const ONE_POWER_FAILURE: Faults = Faults { crashes: 0, power_failures: 1, cuts: 0 };
 const ONE_CUT: Faults = Faults { crashes: 0, power_failures: 0, cuts: 1 };
 

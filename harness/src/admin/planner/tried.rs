@@ -153,6 +153,9 @@ pub struct Tried {
     /// Whether the harm follows from the files or the replicas of the cluster, and no search has found it.
     #[serde(skip)]
     pub(super) is_of_setup: bool,
+    /// Whether it is a stored verdict, which has no steps and no conditions.
+    #[serde(skip)]
+    pub(super) is_stored: bool,
     #[serde(skip)]
     pub(super) stopped_by: Option<Limit>,
     /// The number of steps up to which all runs were explored.
@@ -267,6 +270,7 @@ impl Tried {
             remedy_evidence: None,
             cure: None,
             is_of_setup: false,
+            is_stored: false,
             stopped_by: run.stopped_by,
             depth: run.checked.complete_steps(),
             bounds,
@@ -316,6 +320,7 @@ impl Tried {
             remedy_evidence: None,
             cure: None,
             is_of_setup: false,
+            is_stored: false,
             stopped_by: None,
             depth: 0,
             bounds: Vec::new(),

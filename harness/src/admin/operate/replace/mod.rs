@@ -22,7 +22,7 @@ use crate::admin::manager::shell::quote;
 use crate::admin::manager::{
     self, AGREEMENT, Console, JOINING, MoveOptions, Survey, Way, copies, counted, failed, within,
 };
-use crate::admin::planner;
+use crate::admin::planner::{self, AcceptedRisks};
 use crate::admin::readiness::Needs;
 use crate::admin::reshard::{Access, Peer};
 use compare::{Compared, Pair};
@@ -42,6 +42,8 @@ pub struct ReplaceOptions {
     pub pause_time: Duration,
     /// How long a replica may make no progress, or take to rewrite its append-only file.
     pub stall_time: Duration,
+    /// The risks that do not stop the replacement.
+    pub accepted: AcceptedRisks,
 }
 
 impl Default for ReplaceOptions {
@@ -51,6 +53,7 @@ impl Default for ReplaceOptions {
             compare: true,
             pause_time: Duration::from_secs(1),
             stall_time: Duration::from_secs(300),
+            accepted: AcceptedRisks::default(),
         }
     }
 }
@@ -84,7 +87,7 @@ fn take_steps(
     let Some(mut found) = Replacement::find(old, new, access)? else {
         return Ok(format!("Nothing was left to do: {old} has left, and {new} is part of a cluster."));
     };
-    planner::allow_replacement(console, &mut found, &options.plan)?;
+    planner::allow_replacement(console, &mut found, &options.plan, options.accepted)?;
     Needs::of_replacement(&found, options.compare).require(&mut found.survey)?;
     run.require(Goal::Joined(found.new));
     for _ in 0..MAX_STEPS {
@@ -191,7 +194,7 @@ fn check_again(
     master: NodeId,
     options: &ReplaceOptions,
 ) -> io::Result<()> {
-    let mut gate = Gate::new(&it.survey, &options.plan, options.stall_time);
+    let mut gate = Gate::new(&it.survey, &options.plan, options.stall_time).accepting(options.accepted);
     gate.before_replacement(console, [it.old, it.new, master])
         .map_err(|e| failed(format!("{e}.\nDo not leave it as it is: it could be elected. {}", stays(it))))
 }

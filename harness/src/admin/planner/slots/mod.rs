@@ -14,6 +14,7 @@ use slotproof_model::recipe::{SlotMove, Step, Wait};
 
 use super::cluster::Cluster;
 use super::delays::awaited_replica;
+use super::draft::Draft;
 use super::harmful;
 use super::snapshot::{Node, Snapshot};
 use super::trial::Trial;
@@ -124,6 +125,9 @@ impl Part for Pair {
         if !self.given_before.is_empty() && self.empties_source(snapshot) {
             all.push("a stale heartbeat when a source with several targets gives its last slot away");
         }
+        if self.delays_lack_clients(snapshot, way) {
+            all.push("requests of clients together with a delay, when a source gives its last slot away");
+        }
         // No job waits for a replica, and a replica is slow in each of its worlds.
         if way.atomic.is_some() {
             return all;
@@ -188,6 +192,18 @@ impl Pair {
         snapshot.node(&self.from).is_some_and(|n| n.slots.len() == self.slots.len() + self.given_before.len())
     }
 
+    /// Whether the source has several slots, and gives all of them to this target.
+    fn takes_all_of_several(&self, snapshot: &Cluster) -> bool {
+        self.slots.len() > 1 && self.given_before.is_empty() && self.empties_source(snapshot)
+    }
+
+    /// Whether only the first slot meets clients and a delay together. At the last slot, a client
+    /// makes worlds of millions of states. A test in `stored` compares them with those without one.
+    fn delays_lack_clients(&self, snapshot: &Cluster, way: &Way) -> bool {
+        let masters = [self.from, self.to].into_iter().filter_map(|id| snapshot.node(&id));
+        way.atomic.is_none() && way.tool.guards(masters) && self.takes_all_of_several(snapshot)
+    }
+
     /// Returns its worlds. Those in which no master is replaced include the first `present`
     /// observers.
     pub(super) fn worlds(
@@ -211,6 +227,10 @@ impl Pair {
             trials.extend(faults.power(&self.draft(&cast, way), " after other slots have moved"));
         }
         trials.extend(faults.cut(&quiet));
+        if self.takes_all_of_several(snapshot) {
+            let first = Self { slots: set_of(self.slots.iter().take(1).map(u16::from)), ..self.clone() };
+            trials.extend(first.with_delays(snapshot, way, &ids[2..]));
+        }
         trials.extend(self.with_delays(snapshot, way, &ids[2..]));
         if let Some(atomic) = way.atomic {
             trials.extend(self.job_worlds(snapshot, &quiet, faults, (way, atomic)));
@@ -226,13 +246,15 @@ impl Pair {
         let cast = |third: Option<NodeId>| {
             alone.cast(snapshot, &[self.from, self.to].into_iter().chain(third).collect::<Vec<_>>())
         };
+        let clients = usize::from(!self.delays_lack_clients(snapshot, way));
         let thirds = observers.iter().copied().map(Some).chain(observers.is_empty().then_some(None));
-        let late = thirds.map(|third| Trial::late_heartbeat(&self.draft(&cast(third), way)));
+        let late =
+            thirds.map(|third| Trial::late_heartbeat(&Draft { clients, ..self.draft(&cast(third), way) }));
         let replicas =
             [self.from, self.to].into_iter().filter_map(|master| awaited_replica(snapshot, &master));
         let slow = replicas
             .filter(|_| way.atomic.is_none())
-            .map(|it| Trial::slow_replica(&self.draft(&cast(Some(it.id)), way), it));
+            .map(|it| Trial::slow_replica(&Draft { clients, ..self.draft(&cast(Some(it.id)), way) }, it));
         late.chain(slow).collect()
     }
 

@@ -1,0 +1,298 @@
+//! Lists the worlds of healthy clusters, and compares their stored verdicts with the search. With
+//! `SLOTPROOF_WRITE_TABLES=1` the long tests write the tables.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+
+use slotproof_model::NodeId;
+
+use super::*;
+use crate::admin::manager::replacement::Stage;
+use crate::admin::manager::set_of;
+use crate::admin::planner::cluster::Cluster;
+use crate::admin::planner::crashes::End;
+use crate::admin::planner::laboratory::Laboratory;
+use crate::admin::planner::settings::Settings;
+use crate::admin::planner::tests::{ONE_CRASH, UNLIMITED, cluster};
+use crate::admin::planner::trial::Round;
+use crate::admin::planner::{Faults, Part, Server, Way, replace, slots};
+use crate::admin::reshard::Move;
+
+const VALKEY: &str = "valkey-9.1.0";
+const REDIS: &str = "redis-8.8.0";
+const SLOTPROOF: &str = "slotproof";
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Change {
+    Guarded,
+    Atomic,
+    Replace,
+}
+
+/// A cluster whose nodes agree, and have the default settings.
+#[derive(Clone, Debug)]
+struct Shape {
+    /// The config epoch of each master. The first one is the source, and the second the target.
+    epochs: Vec<u64>,
+    /// Whether the current epoch is above all of these.
+    is_ahead: bool,
+    has_empty_target: bool,
+    /// The master of each replica.
+    replicas: Vec<usize>,
+    has_reversed_names: bool,
+}
+
+impl Shape {
+    fn all(orders: &[[u64; 3]]) -> Vec<Self> {
+        let shape = |epochs: &[u64; 3], is_ahead| Self {
+            epochs: epochs.into(),
+            is_ahead,
+            has_empty_target: false,
+            replicas: vec![0, 1],
+            has_reversed_names: false,
+        };
+        orders.iter().flat_map(|epochs| [shape(epochs, false), shape(epochs, true)]).collect()
+    }
+
+    /// Each master but an empty one has two slots.
+    fn cluster(&self, server: &str) -> Cluster {
+        let slots = |n: u16| if n == 1 && self.has_empty_target { 0..0 } else { 2 * n..2 * n + 2 };
+        let masters = Vec::from_iter((0..).map(slots).zip(self.epochs.iter().copied()));
+        let mut cluster = cluster(&masters, &self.replicas, "hardened");
+        let ids = Vec::from_iter(cluster.nodes.iter().map(|n| n.id));
+        let reversed = BTreeMap::from_iter(ids.iter().zip(ids.iter().rev()));
+        let name = |id: NodeId| if self.has_reversed_names { *reversed[&id] } else { id };
+        let server: Server = server.parse().expect("a server");
+        for node in &mut cluster.nodes {
+            (node.id, node.master, node.server) = (name(node.id), node.master.map(name), server.clone());
+            node.current_epoch += u64::from(self.is_ahead);
+            node.view.iter_mut().for_each(|it| (it.id, it.master) = (name(it.id), it.master.map(name)));
+        }
+        cluster
+    }
+
+    /// Returns the worlds that decide whether a command moves this number of slots.
+    fn moves(&self, change: Change, server: &str, count: u16) -> Vec<Trial> {
+        let cluster = self.cluster(server);
+        let (from, to) = (cluster.nodes[0].id, cluster.nodes[1].id);
+        let pair = slots::pairs(&Vec::from_iter((0..count).map(|slot| Move { slot, from, to }))).remove(0);
+        let atomic = cluster.nodes[0].server.atomic().filter(|_| change == Change::Atomic);
+        let faults = if atomic.is_some() { ONE_CRASH } else { Faults::default() };
+        let mut trials = pair.trials(&cluster, faults, &Way { atomic, ..Way::default() });
+        // A restart can lose a key in an atomic migration, which makes the other crashes needless.
+        trials.retain(|it| matches!(it.crashes[..], [] | [("master", End::Restart)]));
+        // A job that empties its source is rare, and its delays would take most of the table's time.
+        trials.retain(|it| atomic.is_none() || count == 1 || it.round != Round::Delays);
+        trials
+    }
+
+    /// Returns the worlds in which a fresh node replaces the node at this position.
+    fn replacement(&self, server: &str, old: usize, by_role: bool) -> Vec<Trial> {
+        let mut cluster = self.cluster(server);
+        let mut new = cluster.nodes[0].clone();
+        (new.id, new.slots) = ("f".repeat(40).parse().expect("a name"), set_of([]));
+        (new.epoch, new.current_epoch) = (0, 0);
+        new.view.truncate(1);
+        (new.view[0].id, new.view[0].epoch, new.view[0].slots) = (new.id, 0, Arc::new(set_of([])));
+        let old = &cluster.nodes[old];
+        let parts = replace::parts([old.id, new.id], old.master.or(Some(old.id)), Stage::Join);
+        cluster.settings.insert(new.id, Settings::defaults());
+        cluster.nodes.push(new);
+        let way = Way { by_role, ..Way::default() };
+        parts.iter().flat_map(|part| part.trials(&cluster, ONE_CRASH, &way)).collect()
+    }
+}
+
+/// Returns the worlds of a table. A world has at most three masters, and only the order of their
+/// epochs. So these shapes have the worlds of larger and older clusters too.
+fn worlds(change: Change, server: &str) -> Vec<Trial> {
+    let shapes = Shape::all(&[[1, 2, 3], [1, 3, 2], [2, 1, 3], [2, 3, 1], [3, 1, 2], [3, 2, 1]]);
+    if change == Change::Replace {
+        let both = |shape: &Shape| [0, 3].map(|old| shape.replacement(server, old, true)).concat();
+        return shapes.iter().flat_map(both).collect();
+    }
+    // A master that has just joined can have the epoch 0.
+    let empty = shapes.iter().cloned().chain(Shape::all(&[[1, 0, 2], [2, 0, 1]]));
+    let mut all = Vec::new();
+    for shape in empty.map(|it| Shape { has_empty_target: true, ..it }).chain(shapes.clone()) {
+        for has_reversed_names in [false, true] {
+            let shape = Shape { has_reversed_names, ..shape.clone() };
+            all.extend([1, 2].into_iter().flat_map(|count| shape.moves(change, server, count)));
+        }
+    }
+    all
+}
+
+fn searched(trial: &Trial) -> Tried {
+    Laboratory::new(UNLIMITED).one(trial, UNLIMITED).expect("a valid world")
+}
+
+/// Returns a row without its digest. A world has none if it refuses a change, because that needs
+/// the steps to the loss, or if it was not explored to the end.
+fn row(tried: &Tried) -> Option<String> {
+    let refuses = tried.is_without_fault() && tried.harm() >= Harm::Unreachable;
+    let findings =
+        String::from_iter(tried.findings.iter().map(|it| format!(" {}={:?}", it.property, it.harm)));
+    (tried.complete && tried.evidence == Some(Evidence::Explored) && !refuses)
+        .then(|| format!("{} {}{findings}", tried.states, tried.unreplicated_writes_lost))
+}
+
+const STALE: &str =
+    "is out of date: SLOTPROOF_WRITE_TABLES=1 cargo test --lib stored::tests::table -- --ignored";
+
+fn compare_table(change: Change, server: &str) {
+    let worlds = worlds(change, server);
+    let worlds = BTreeMap::from_iter(worlds.iter().map(|it| (digest(&it.scenario).expect("a file"), it)));
+    let line = |(digest, trial): (&String, &&Trial)| {
+        let tried = searched(trial);
+        Some(format!("{digest} {}\n", row(&tried)?))
+    };
+    let table = String::from_iter(worlds.iter().filter_map(line));
+    let name = format!("{change:?}-{}.txt", server.split('-').next().unwrap_or(server)).to_lowercase();
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/admin/planner/stored").join(&name);
+    if std::env::var_os("SLOTPROOF_WRITE_TABLES").is_some() {
+        std::fs::write(&path, &table).expect("a writable file");
+    }
+    assert!(std::fs::read_to_string(path).expect("a table") == table, "{name} {STALE}");
+}
+
+#[test]
+#[ignore = "long: 100 s"]
+fn table_of_guarded_moves_on_valkey_is_current() {
+    compare_table(Change::Guarded, VALKEY);
+}
+
+#[test]
+#[ignore = "long: 100 s"]
+fn table_of_guarded_moves_on_redis_is_current() {
+    compare_table(Change::Guarded, REDIS);
+}
+
+#[test]
+#[ignore = "long: 100 s"]
+fn table_of_atomic_migrations_on_valkey_is_current() {
+    compare_table(Change::Atomic, VALKEY);
+}
+
+#[test]
+#[ignore = "long: 100 s"]
+fn table_of_atomic_migrations_on_redis_is_current() {
+    compare_table(Change::Atomic, REDIS);
+}
+
+#[test]
+#[ignore = "long: 100 s"]
+fn table_of_replacements_on_valkey_is_current() {
+    compare_table(Change::Replace, VALKEY);
+}
+
+#[test]
+#[ignore = "long: 100 s"]
+fn table_of_replacements_on_redis_is_current() {
+    compare_table(Change::Replace, REDIS);
+}
+
+#[test]
+#[ignore = "long: 100 s"]
+fn table_of_replacements_on_slotproof_is_current() {
+    compare_table(Change::Replace, SLOTPROOF);
+}
+
+/// Returns the worlds of each change in clusters that no table was made from.
+fn worlds_of_larger_clusters() -> Vec<Trial> {
+    let mut all = Vec::new();
+    for (replicas, epochs) in [(0, vec![1, 0, 2, 3]), (1, vec![9, 14, 2, 30]), (2, vec![70, 8, 5, 31, 12])] {
+        let shape = Shape {
+            is_ahead: replicas < 2,
+            has_empty_target: replicas == 0,
+            replicas: Vec::from_iter(0..epochs.len()).repeat(replicas),
+            has_reversed_names: replicas == 1,
+            epochs,
+        };
+        for (server, count) in [(VALKEY, 1), (VALKEY, 2), (REDIS, 1), (REDIS, 2)] {
+            all.extend([Change::Guarded, Change::Atomic].map(|it| shape.moves(it, server, count)).concat());
+        }
+        // The last of these positions is a replica.
+        let old = [0, 2, 6][replicas];
+        all.extend([VALKEY, REDIS, SLOTPROOF].map(|server| shape.replacement(server, old, true)).concat());
+    }
+    all
+}
+
+#[test]
+#[ignore = "slow"]
+fn larger_clusters_are_covered_and_small_worlds_have_the_verdict_of_the_search() {
+    let mut smallest = BTreeMap::new();
+    for trial in worlds_of_larger_clusters() {
+        let stored = verdict(&trial, &trial.scenario);
+        let stored = stored.unwrap_or_else(|| panic!("a table {STALE}\n{:?}", trial.scenario.to_toml()));
+        let Scenario { rules, about, reach, .. } = &trial.scenario;
+        let kind = format!("{rules} {about} {} {:?} {:?}", reach.len(), trial.round, trial.crashes);
+        if stored.states < 10_000 {
+            smallest.entry(kind).or_insert((trial, stored));
+        }
+    }
+    assert!(smallest.len() > 20, "{}", smallest.len());
+    for (kind, (trial, stored)) in smallest {
+        assert_eq!(row(&stored), row(&searched(&trial)), "{kind}: its table {STALE}");
+    }
+}
+
+#[test]
+fn a_cluster_that_differs_has_no_stored_verdict() {
+    let is_stored = |alter: fn(&mut Cluster)| {
+        let mut cluster =
+            Shape { replicas: Vec::new(), ..Shape::all(&[[1, 2, 3]]).remove(0) }.cluster(VALKEY);
+        alter(&mut cluster);
+        let moves = [Move { slot: 0, from: cluster.nodes[0].id, to: cluster.nodes[1].id }];
+        let trials = slots::pairs(&moves)[0].trials(&cluster, Faults::default(), &Way::default());
+        trials.iter().any(|it| verdict(it, &it.scenario).is_some())
+    };
+    assert!(is_stored(|_| ()), "a table {STALE}");
+    assert!(!is_stored(|it| it.nodes[1].current_epoch = 2));
+    assert!(!is_stored(|it| it.nodes[1].view[0].epoch = 0));
+    assert!(!is_stored(|it| it.nodes[2].view[0].slots = Arc::new(set_of([]))));
+    assert!(!is_stored(|it| it.nodes[2].server = "valkey-8.0.2".parse().expect("a server")));
+    assert!(!is_stored(|it| it
+        .settings
+        .values_mut()
+        .for_each(|it| it.set("cluster-require-full-coverage", "no"))));
+}
+
+#[test]
+#[ignore = "long: 60 s"]
+fn names_do_not_change_the_verdicts_of_a_replacement() {
+    for (server, has_reversed_names) in [(VALKEY, true), (REDIS, false), (SLOTPROOF, true)] {
+        let shape = Shape { has_reversed_names, ..Shape::all(&[[4, 1, 9]]).remove(1) };
+        let result = |it: Tried| (it.harm(), it.complete, it.unreplicated_writes_lost, it.fault);
+        let stored = |it: &Trial| verdict(it, &it.scenario).expect("a stored verdict");
+        let mut by_role = Vec::from_iter(shape.replacement(server, 0, true).iter().map(stored).map(result));
+        let mut by_name =
+            Vec::from_iter(shape.replacement(server, 0, false).iter().map(searched).map(result));
+        by_role.sort();
+        by_name.sort();
+        assert_eq!(by_role, by_name, "{server}");
+    }
+}
+
+#[test]
+#[ignore = "long: 90 s"]
+fn a_client_adds_no_harm_to_a_delay_at_the_last_slot() {
+    for server in [VALKEY, REDIS] {
+        let mut trials = Shape::all(&[[1, 2, 3]])[1].moves(Change::Guarded, server, 2);
+        trials.retain(|it| it.scenario.clients == 0);
+        assert!(!trials.is_empty());
+        for mut trial in trials {
+            let stored = verdict(&trial, &trial.scenario).expect("a stored verdict");
+            trial.scenario.clients = 1;
+            let tried = searched(&trial);
+            assert!(
+                tried.complete && tried.harm() <= stored.harm(),
+                "{server}: {}: {:?}",
+                trial.fault,
+                tried.findings
+            );
+        }
+    }
+}
