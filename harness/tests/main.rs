@@ -21,6 +21,7 @@ mod handover;
 mod hardened;
 mod heal;
 mod installed;
+mod json;
 mod limits;
 mod manual;
 mod mixed;

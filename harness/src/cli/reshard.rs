@@ -4,7 +4,7 @@ use std::process::ExitCode;
 use std::{fmt, io};
 
 use clap::Args;
-use slotproof::admin::manager::{Console, Progress, is_doubt};
+use slotproof::admin::manager::{Console, Event, EventKind, Progress, is_doubt};
 use slotproof::admin::operate::move_unplanned;
 
 use super::cluster::DATA_IN_DOUBT;
@@ -49,9 +49,11 @@ pub(crate) fn run(args: &Reshard) -> ExitCode {
 struct Warnings;
 
 impl Console for Warnings {
-    fn say(&mut self, text: fmt::Arguments<'_>) {
-        if text.to_string().starts_with("[WARNING]") {
-            out::aside(text);
+    fn say(&mut self, _: fmt::Arguments<'_>) {}
+
+    fn event(&mut self, event: &Event) {
+        if event.kind == EventKind::Warning {
+            out::aside(event);
         }
     }
 

@@ -90,6 +90,14 @@ impl Event {
         Self { kind, text: text.to_string(), ..Self::default() }
     }
 
+    pub(crate) fn note(text: impl fmt::Display) -> Self {
+        Self::new(EventKind::Note, text)
+    }
+
+    pub(crate) fn warning(text: impl fmt::Display) -> Self {
+        Self::new(EventKind::Warning, text)
+    }
+
     pub(crate) fn about(self, member: &Member, replicas: usize) -> Self {
         let slots = member.slots.ranges().map(|(first, last)| [first.into(), last.into()]).collect();
         let (id, master) = (member.id.to_string(), member.master.map(|id| id.to_string()));

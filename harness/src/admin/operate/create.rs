@@ -103,7 +103,7 @@ pub fn create(console: &mut dyn Console, wanted: &Create, access: &Access) -> io
         check(console, &survey.entry, access, false)?;
         if !console.is_verbose() {
             // Scripts that were written for `redis-cli` look for this line.
-            console.say(format_args!("[OK] All {SLOTS} slots covered."));
+            console.ok(format_args!("All {SLOTS} slots covered."));
         }
         Ok("The cluster is created.".into())
     })
@@ -136,7 +136,7 @@ fn form(console: &mut dyn Console, run: &mut Run, survey: &mut Survey, wanted: &
     if masters > usize::from(SLOTS) {
         return Err(failed(format!("{masters} masters are more than there are slots")));
     }
-    console.detail(format_args!(">>> Performing hash slots allocation on {count} nodes..."));
+    console.step_detail(format_args!("Performing hash slots allocation on {count} nodes..."));
     let hosts: Vec<&str> = nodes.iter().map(|n| n.ip.as_str()).collect();
     let roles = roles(&hosts, masters);
     let shares = shares(masters);
@@ -151,11 +151,11 @@ fn form(console: &mut dyn Console, run: &mut Run, survey: &mut Survey, wanted: &
         outline(console, &nodes, &roles, &shares);
     }
     if !roles.replicas.is_empty() {
-        console.detail(format_args!(">>> Trying to optimize slaves allocation for anti-affinity"));
+        console.step_detail(format_args!("Trying to optimize slaves allocation for anti-affinity"));
         if offending(&hosts, &roles) == (0, 0) {
-            console.detail(format_args!("[OK] Perfect anti-affinity obtained!"));
+            console.ok_detail(format_args!("Perfect anti-affinity obtained!"));
         } else {
-            console.say(format_args!("[WARNING] Some slaves are in the same host as their master"));
+            console.warn(format_args!("Some slaves are in the same host as their master"));
         }
     }
     show(console, &nodes, &roles, &shares);
@@ -169,8 +169,8 @@ fn form(console: &mut dyn Console, run: &mut Run, survey: &mut Survey, wanted: &
     }
     let begun = nodes.iter().filter(|n| !n.is_fresh()).count();
     if begun > 0 {
-        console.say(format_args!(
-            ">>> An interrupted run has configured {begun} of these nodes already. Only the missing steps are done."
+        console.step(format_args!(
+            "An interrupted run has configured {begun} of these nodes already. Only the missing steps are done."
         ));
     }
     let mut needs = readiness::Needs::of_steps(&plan.replications(&nodes));
@@ -238,15 +238,15 @@ fn configure(
         node.peer.command(&words)?;
         go_on(console)?;
     }
-    console.say(format_args!(">>> Nodes configuration updated"));
-    console.say(format_args!(">>> Assign a different config epoch to each node"));
+    console.step(format_args!("Nodes configuration updated"));
+    console.step(format_args!("Assign a different config epoch to each node"));
     for (i, node) in nodes.iter_mut().enumerate() {
         if node.view.len() == 1 && node.me.config_epoch == Epoch::ZERO {
             node.peer.command(&["CLUSTER", "SET-CONFIG-EPOCH", &(i + 1).to_string()])?;
             go_on(console)?;
         }
     }
-    console.say(format_args!(">>> Sending CLUSTER MEET messages to join the cluster"));
+    console.step(format_args!("Sending CLUSTER MEET messages to join the cluster"));
     let [first, others @ ..] = nodes else { return Ok(()) };
     let (port, cport) = (first.peer.port.to_string(), first.me.address.cport.to_string());
     for node in others {

@@ -91,7 +91,7 @@ pub fn reshard_with(
             return Err(failed("the source nodes have no slots"));
         }
         if plan.len() < slots {
-            console.say(format_args!("[WARNING] The source nodes have {} slots only.", plan.len()));
+            console.warn(format_args!("The source nodes have {} slots only.", plan.len()));
         }
         propose(console, run, &mut survey, options, &plan)
     })
@@ -193,7 +193,7 @@ pub fn rebalance_with(
             return Ok("No slot had to move.".into());
         }
         let (count, total) = (shares.involved.len(), shares.total);
-        console.detail(format_args!(">>> Rebalancing across {count} nodes. Total weight = {total:.2}"));
+        console.step_detail(format_args!("Rebalancing across {count} nodes. Total weight = {total:.2}"));
         for t in &shares.transfers {
             let (from, to) = (shares.involved[t.from].address(), shares.involved[t.to].address());
             console.detail(format_args!("Moving {} slots from {from} to {to}", t.slots));
@@ -280,7 +280,7 @@ fn make(
     let gate = gate(survey, options);
     let masters = BTreeSet::from_iter(plan.iter().flat_map(|it| [it.from, it.to]));
     let evicted = count_evictions(survey, &masters);
-    let console = &mut Tally::new(console, survey, plan, &checked);
+    let console: &mut dyn Console = &mut Tally::new(console, survey, plan, &checked);
     let ended = match atomic {
         Some(atomic) => Migration::new(console, survey, options.stall_time).behind(gate).run(
             atomic,
@@ -292,8 +292,8 @@ fn make(
     let now = count_evictions(survey, &evicted.keys().copied().collect());
     let more = now.iter().map(|(id, keys)| keys.saturating_sub(evicted[id]));
     if let keys @ 1.. = more.fold(0, u64::saturating_add) {
-        console.say(format_args!(
-            "[WARNING] The sources and targets have evicted {} meanwhile.",
+        console.warn(format_args!(
+            "The sources and targets have evicted {} meanwhile.",
             counted(keys as usize, "key")
         ));
     }
@@ -335,7 +335,7 @@ fn put_in_order(
     }
     let unfinished: Vec<Move> = health.open.iter().filter_map(finishable).collect();
     if !unfinished.is_empty() && unfinished.len() == health.open.len() {
-        console.say(format_args!(">>> {} open slots must be finished before {what}.", unfinished.len()));
+        console.step(format_args!("{} open slots must be finished before {what}.", unfinished.len()));
         let question = "Do you want to finish these moves (yes/no)? ";
         if !accepted(console, how.yes, question)? {
             return Err(failed("the open slots were not finished: nothing was done"));
@@ -388,7 +388,7 @@ pub(super) fn resume_journals(
     let ended = operator.resume_journals(may_lag);
     for text in operator.take_doubts() {
         // No later run finds this out again, and an error may end this one before its verdict.
-        console.say(format_args!("[WARNING] {text}."));
+        console.warn(format_args!("{text}."));
         doubts.push(text);
     }
     show_warnings(console, &mut operator);
@@ -396,7 +396,7 @@ pub(super) fn resume_journals(
 }
 
 pub(super) fn show_warnings(console: &mut dyn Console, operator: &mut Operator) {
-    operator.take_warnings().iter().for_each(|text| console.say(format_args!("[WARNING] {text}.")));
+    operator.take_warnings().iter().for_each(|text| console.warn(format_args!("{text}.")));
 }
 
 /// Returns the interrupted move that explains an open slot.
@@ -575,8 +575,8 @@ impl Told {
                 it.slot,
                 std::mem::take(&mut self.equal)
             )),
-            MoveStep::Ended(address) => console.say(format_args!(
-                "[WARNING] {address} does not answer. Waiting until its replica has replaced it, or until it runs again."
+            MoveStep::Ended(address) => console.warn(format_args!(
+                "{address} does not answer. Waiting until its replica has replaced it, or until it runs again."
             )),
             _ => {}
         }

@@ -108,11 +108,13 @@ impl MigrationOptions {
         let obstacle = jobs::obstacle(survey, moves, &mut doubts)?;
         // A plan has these warnings too.
         if self.moves.plan_first == PlanFirst::Nothing {
-            doubts.iter().for_each(|doubt| console.say(format_args!("[WARNING] {doubt}.")));
+            doubts.iter().for_each(|doubt| console.warn(format_args!("{doubt}.")));
         }
         match obstacle {
             None if wanted == Strategy::Auto && needs_job(survey, moves)? => {
-                console.say(format_args!("[WARNING] The guarded move needs +cluster|setslot, so the slots move by atomic migration."));
+                console.warn(format_args!(
+                    "The guarded move needs +cluster|setslot, so the slots move by atomic migration."
+                ));
                 Ok(Strategy::Atomic)
             }
             // Only a plan can tell whether the job is an acceptable substitute for the journal.
@@ -120,8 +122,8 @@ impl MigrationOptions {
                 && self.moves.plan_first != PlanFirst::Nothing
                 && lacks_dump(survey, moves)? =>
             {
-                console.say(format_args!(
-                    "[WARNING] The guarded move needs +dump, so the slots move by atomic migration."
+                console.warn(format_args!(
+                    "The guarded move needs +dump, so the slots move by atomic migration."
                 ));
                 Ok(Strategy::Atomic)
             }

@@ -12,7 +12,7 @@ use super::moves::{Choice, Moves};
 use super::tried::{Harm, Tried};
 use super::{By, Faults, Limits, MoveTerms, Report, Strategy, Tool};
 use crate::admin::manager::replacement::Replacement;
-use crate::admin::manager::{Console, MoveOptions, PlanFirst, Survey, WayOn, accepted};
+use crate::admin::manager::{Console, Event, MoveOptions, PlanFirst, Survey, WayOn, accepted};
 use crate::admin::reshard::Move;
 use crate::report::check::limits::Limit;
 
@@ -38,7 +38,7 @@ pub(crate) fn choose(
         PlanFirst::Nothing => {
             return match Moves::read(survey, moves, Tool::Slotproof, terms) {
                 Ok((moves, _)) => {
-                    console.say(format_args!("{}", briefing::without_plan(&moves.removable()).join("\n")));
+                    briefing::without_plan(&moves.removable()).iter().for_each(|event| console.event(event));
                     Ok(Choice { atomic: moves.without_plan(survey)?, ..Choice::default() })
                 }
                 // A node that does not show its version may lack the atomic migration.
@@ -53,7 +53,7 @@ pub(crate) fn choose(
         PlanFirst::WithoutFaults => 0,
         PlanFirst::WithCrash => 1,
     };
-    console.detail(format_args!(">>> Planning: can clients lose keys while these slots move?"));
+    console.step_detail(format_args!("Planning: can clients lose keys while these slots move?"));
     let faults = Faults { crashes, ..Faults::default() };
     let limits = Limits { faults, by: By::Slotproof, time: how.plan_time };
     let (report, choice) = with_processor_time(console, limits, |limits| {
@@ -88,7 +88,7 @@ pub(crate) fn allow_replacement(
         PlanFirst::WithoutFaults => 0,
         PlanFirst::WithCrash => 1,
     };
-    console.detail(format_args!(">>> Planning: can the new node hold the data, and can clients lose keys?"));
+    console.step_detail(format_args!("Planning: can the new node hold the data, and can clients lose keys?"));
     let faults = Faults { crashes, ..Faults::default() };
     let limits = Limits { faults, by: By::Slotproof, time: how.plan_time };
     let plan = |limits: &Limits| Ok((super::replace::plan(replacement, limits, Some(risks))?, ()));
@@ -125,17 +125,14 @@ fn judge(
     words: &Words,
 ) -> io::Result<()> {
     let Words { nothing, done, question, usual_risk } = words;
-    let lines = match console.is_verbose() {
-        true => vec![
-            report.briefly(),
-            format!(
-                "`slotproof plan {entry}` with the same change shows the details, and has the options for other faults."
-            ),
-            report.remaining_risk(usual_risk),
-        ],
+    let details = format!(
+        "`slotproof plan {entry}` with the same change shows the details, and has the options for other faults."
+    );
+    let events = match console.is_verbose() {
+        true => [report.briefly(), vec![Event::note(details), report.remaining_risk(usual_risk)]].concat(),
         false => report.briefing(usual_risk),
     };
-    lines.iter().for_each(|line| console.say(format_args!("{line}")));
+    events.iter().for_each(|event| console.event(event));
     let refuse = |why: &str, options: &str, next: WayOn| {
         Err(next.after(&io::Error::other(format!("{why}, so {nothing}. With {options} {done} nevertheless"))))
     };

@@ -16,7 +16,7 @@ use super::server::RulesUsed;
 use super::strategy::Strategy;
 use super::theorem::Theorem;
 use super::tried::{Harm, Tried};
-use crate::admin::manager::SavedViews;
+use crate::admin::manager::{Event, EventKind, SavedViews};
 use crate::report::check::limits::Limit;
 
 /// The answer to a plan, with all that an operator must know to rely on it.
@@ -160,43 +160,37 @@ impl Report {
     }
 
     /// Returns the lines that explain a condition of the verdict. They stand directly below it.
-    pub(super) fn limits_of_verdict(&self) -> impl Iterator<Item = String> {
-        let unchecked = self.unchecked.iter().map(|text| format!("[WARNING] It is not known {text}."));
-        SavedViews::caveat(&self.cannot_tell).into_iter().chain(unchecked)
+    pub(super) fn limits_of_verdict(&self) -> impl Iterator<Item = Event> {
+        let unchecked = self.unchecked.iter().map(|text| Event::warning(format!("It is not known {text}.")));
+        SavedViews::caveat(&self.cannot_tell).into_iter().map(Event::note).chain(unchecked)
     }
 
-    /// Returns what `slotproof cluster` prints before the verdict.
-    fn mark(&self) -> &'static str {
-        if self.answer.safe && self.is_complete() { "[OK] " } else { "[WARNING] " }
+    pub(super) fn warning_events(&self) -> impl Iterator<Item = Event> {
+        self.warnings.iter().map(|text| Event::warning(format!("{text}.")))
     }
 
     /// Returns the lines that follow the verdict.
-    fn remarks(&self) -> Vec<String> {
+    fn remarks(&self) -> Vec<Event> {
         let ways = self.migration.iter().flat_map(Comparison::lines);
         let rules = ways.chain(self.rules.iter().map(ToString::to_string)).chain(self.answer.basis());
-        let warnings = self.warnings.iter().map(|text| format!("[WARNING] {text}."));
         let theorem = self.theorem.iter().flat_map(Theorem::lines);
         let reads = self.reads.iter().flat_map(Reads::lines);
         let risks =
             self.risks.lines(&self.answer, false).into_iter().chain(self.estimate.map(|it| it.to_string()));
-        self.limits_of_verdict()
-            .chain(risks)
-            .chain(reads)
-            .chain(rules)
-            .chain(theorem)
-            .chain(warnings)
-            .collect()
+        let notes = risks.chain(reads).chain(rules).chain(theorem).map(Event::note);
+        self.limits_of_verdict().chain(notes).chain(self.warning_events()).collect()
     }
 
     /// Returns the report without the steps of its counterexamples and the sizes of its worlds.
-    pub(super) fn briefly(&self) -> String {
-        let first = format!("{}{}{}", self.mark(), self.verdict, self.answer.causes());
-        [vec![first], self.remarks(), vec![self.answer.left_out()]].concat().join("\n")
+    pub(super) fn briefly(&self) -> Vec<Event> {
+        let kind = if self.answer.safe && self.is_complete() { EventKind::Ok } else { EventKind::Warning };
+        let first = Event::new(kind, format!("{}{}", self.verdict, self.answer.causes()));
+        [vec![first], self.remarks(), vec![Event::note(self.answer.left_out())]].concat()
     }
 }
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.answer.write(f, &self.verdict, &self.remarks())
+        self.answer.write(f, &self.verdict, &Vec::from_iter(self.remarks().iter().map(Event::to_string)))
     }
 }

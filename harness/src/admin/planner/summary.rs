@@ -28,14 +28,14 @@ impl Report {
     /// Returns the summary without the change.
     fn verdict_with_reasons(&self) -> String {
         let mut lines = vec![self.verdict.clone()];
-        lines.extend(folded(self.limits_of_verdict()));
+        lines.extend(folded(self.limits_of_verdict().map(|it| it.to_string())));
         lines.extend(self.risks.lines(&self.answer, true));
         // The first and the third part name the masters without a replica.
         let events = self.answer.not_tried.iter().filter(|it| !it.starts_with(harmful::LONE_MASTER));
         let (excluded, not_tried): (Vec<_>, Vec<_>) =
             events.cloned().partition(|it| self.answer.safe && harmful::includes(it));
         lines.extend(list("Not covered", &excluded, excluded.len()));
-        lines.extend(folded(self.warnings.iter().map(|text| format!("[WARNING] {text}."))));
+        lines.extend(folded(self.warning_events().map(|it| it.to_string())));
         lines.extend(self.migration.iter().map(|way| {
             let estimate = Vec::from_iter(self.estimate.map(|it| it.to_string()));
             [way.choice_in_short(), estimate, vec![way.for_clients()]].concat().join(" ")

@@ -519,6 +519,10 @@ fn says(report: &Report, parts: &[&str]) {
     parts.iter().for_each(|part| assert!(text.contains(part), "no {part:?} in {text}"));
 }
 
+fn briefly(report: &Report) -> String {
+    report.briefly().iter().map(|event| format!("{event}\n")).collect()
+}
+
 #[test]
 fn a_sample_is_the_evidence_until_all_orders_of_its_crashes_are_explored() {
     let snapshot = cluster(&masters(3), &[0], "redis_7_0");
@@ -531,7 +535,7 @@ fn a_sample_is_the_evidence_until_all_orders_of_its_crashes_are_explored() {
         &sample,
         &["Only sampled, without races: 1 of 1", "Worlds: 0 explored to the end, 1 sampled, 0 cut off."],
     );
-    assert!(both.briefly().contains("\nWorlds: 1 explored to the end, 1 sampled, 0 cut off.\nAssumed in "));
+    assert!(briefly(&both).contains("\nWorlds: 1 explored to the end, 1 sampled, 0 cut off.\nAssumed in "));
     assert!(sample.summary().contains("\nWorlds: 0 explored to the end, 1 sampled"), "{}", sample.summary());
     assert!(!both.verdict.contains("sampled"), "{both}");
 }
@@ -546,7 +550,7 @@ fn a_remedy_that_was_sampled_is_not_called_explored() {
         worlds
     });
     says(&report, &["\nNOT SAFE", "- Start the nodes with cluster-rules hardened", " states, sampled).\n"]);
-    assert!(report.briefly().contains("one after the other (sampled):"), "{}", report.briefly());
+    assert!(briefly(&report).contains("one after the other (sampled):"), "{}", briefly(&report));
 }
 
 /// S16 says that the effects of a step do not fit its state. No other result of such a world counts.

@@ -70,7 +70,7 @@ pub fn replace(
     access: &Access,
     options: &ReplaceOptions,
 ) -> io::Result<()> {
-    console.say(format_args!(">>> Replacing {old} by {new}"));
+    console.step(format_args!("Replacing {old} by {new}"));
     change(console, |console, run| take_steps(console, run, [old, new], access, options))
 }
 
@@ -120,7 +120,7 @@ fn step(
         (Stage::Promote, Some(master)) => {
             copy(console, it, master, options)?;
             check_again(console, it, master, options)?;
-            console.detail(format_args!(">>> {new} replaces its master {old}"));
+            console.step_detail(format_args!("{new} replaces its master {old}"));
             failover::promote(console, run, Survey::take(&new, &access)?, Way::Agreed, Consent::Spare)?;
             let follows =
                 |survey: &Survey| survey.member(&it.old).is_some_and(|old| old.master == Some(it.new));
@@ -167,17 +167,17 @@ fn copy(
     let (source, new) = (master.address(), replica.address());
     let stays = stays(it);
     let explained = |e: io::Error| io::Error::new(e.kind(), format!("{e}\n{stays}"));
-    console.say(format_args!(">>> Waiting until {new} has the data of {source}"));
+    console.step(format_args!("Waiting until {new} has the data of {source}"));
     follow::synchronise(console, &mut master, &mut replica, options.stall_time).map_err(explained)?;
     follow::wait_for_file(console, &mut replica, options.stall_time).map_err(explained)?;
     if !options.compare {
-        console.say(format_args!("[WARNING] The keys are not compared."));
+        console.warn(format_args!("The keys are not compared."));
         return Ok(());
     }
-    console.say(format_args!(">>> Comparing the keys of {new} with those of {source}"));
+    console.step(format_args!("Comparing the keys of {new} with those of {source}"));
     match (Pair { master, replica, slots: &slots, options }).compare(console).map_err(explained)? {
         Compared::Equal(keys) => {
-            console.say(format_args!("[OK] The data is equal: {} compared.", counted(keys, "key")));
+            console.ok(format_args!("The data is equal: {} compared.", counted(keys, "key")));
             Ok(())
         }
         Compared::Different(keys) => Err(explained(failed(format!(
@@ -220,7 +220,11 @@ fn gather_replicas(
     let replicas: Vec<(NodeId, NodeId)> = others.filter_map(|m| Some((m.id, m.master?))).collect();
     for (replica, master) in replicas.into_iter().filter(|(_, master)| [old, new].contains(master)) {
         let (mut leader, mut follower) = (connect(&mut it.survey, &new)?, connect(&mut it.survey, &replica)?);
-        console.detail(format_args!(">>> Waiting until {} follows {}", follower.address(), leader.address()));
+        console.step_detail(format_args!(
+            "Waiting until {} follows {}",
+            follower.address(),
+            leader.address()
+        ));
         if master == old {
             destroy::send(&mut it.survey, Step::Replicate(replica, new), Consent::Spare)?;
         }
