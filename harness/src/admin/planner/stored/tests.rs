@@ -158,43 +158,43 @@ fn compare_table(change: Change, server: &str) {
 }
 
 #[test]
-#[ignore = "long: 100 s"]
+#[ignore = "long: 300 s"]
 fn table_of_guarded_moves_on_valkey_is_current() {
     compare_table(Change::Guarded, VALKEY);
 }
 
 #[test]
-#[ignore = "long: 100 s"]
+#[ignore = "long: 50 s"]
 fn table_of_guarded_moves_on_redis_is_current() {
     compare_table(Change::Guarded, REDIS);
 }
 
 #[test]
-#[ignore = "long: 100 s"]
+#[ignore = "long: 25 s"]
 fn table_of_atomic_migrations_on_valkey_is_current() {
     compare_table(Change::Atomic, VALKEY);
 }
 
 #[test]
-#[ignore = "long: 100 s"]
+#[ignore = "long: 25 s"]
 fn table_of_atomic_migrations_on_redis_is_current() {
     compare_table(Change::Atomic, REDIS);
 }
 
 #[test]
-#[ignore = "long: 100 s"]
+#[ignore = "long: 70 s"]
 fn table_of_replacements_on_valkey_is_current() {
     compare_table(Change::Replace, VALKEY);
 }
 
 #[test]
-#[ignore = "long: 100 s"]
+#[ignore = "long: 70 s"]
 fn table_of_replacements_on_redis_is_current() {
     compare_table(Change::Replace, REDIS);
 }
 
 #[test]
-#[ignore = "long: 100 s"]
+#[ignore = "long: 70 s"]
 fn table_of_replacements_on_slotproof_is_current() {
     compare_table(Change::Replace, SLOTPROOF);
 }
