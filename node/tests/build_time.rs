@@ -22,7 +22,9 @@ fn unit_tests_run_no_commands() {
     for file in files {
         let source = read_to_string(&file).expect("a source file");
         let has_engine = source.contains("Engine::new(");
-        assert_eq!(has_engine, file.ends_with("src/run.rs"), "{}", file.display());
+        let is_entry_point = file.ends_with("src/run.rs") || file.ends_with("src/offline.rs");
+        assert_eq!(has_engine, is_entry_point, "{}", file.display());
+        assert!(!(is_entry_point && source.contains("#[cfg(test)]")), "{}", file.display());
         let is_table = |line: &str| line.contains("[Spec]") && line.split(' ').any(|word| word == "static");
         assert!(!source.lines().any(is_table), "{}", file.display());
     }
