@@ -120,6 +120,15 @@ fn large_values_pass_a_socket_that_is_full() {
     }
 }
 
+/// Otherwise the server would close a connection whose first request comes after its limit for handshakes.
+#[test]
+fn a_client_finishes_its_handshake_before_its_first_request() {
+    let certificates = Certificates::new();
+    let (mut server, port) = start(&certificates, "");
+    let _idle = TlsClient::connect(port, &without_certificate(&certificates)).expect("a connection");
+    server.wait_for("the peer has shown no certificate");
+}
+
 #[test]
 fn both_sides_name_a_certificate_that_is_refused() {
     let (certificates, foreign) = (Certificates::new(), Certificates::of_authority("Another one", |_| ()));

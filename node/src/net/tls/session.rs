@@ -64,6 +64,10 @@ impl Session {
             }
             self.flush(socket)?;
             self.receive(socket, &mut [])?;
+            if !self.tls.is_handshaking() {
+                // The peer's time limit runs until it has the last message. An error shows in the next call.
+                let _ = self.send(socket);
+            }
         }
         Ok(())
     }
