@@ -18,7 +18,8 @@ fn assumed(of_node: &str, tail: &str) -> String {
 
 #[test]
 fn each_assumption_is_named_until_its_key_drops_it() {
-    let named = assumed("", "") + &assumed("", "[streams]");
+    let split = "[[directives]]\nnodes = ['A']\npermanent_partitions = 1";
+    let named = assumed("", "") + &assumed("", "[streams]") + &assumed("", split);
     let all_nodes = "[[directives]]\nnodes = ['A', 'B', 'R']";
     for assumption in Assumption::ALL {
         assert!(named.contains(&assumption.to_string()), "{assumption}");
@@ -40,6 +41,7 @@ fn a_key_that_drops_only_a_part_leaves_the_assumption_named() {
     for (of_node, tail, name) in [
         (", disk = { epoch = 1 }", "", "nodes.conf survives"),
         ("", "early_pfail = 1", "a MIGRATE ends"),
+        ("", "early_pfail = 2\n[options]\nsuspicion_of = ['B']", "a MIGRATE ends"),
         ("", "early_pfail = { times = 2, links = ['A -> B'] }", "a MIGRATE ends"),
         ("", &format!("full_disks = {{ times = 1, nodes = ['R'] }}\n{best_effort}"), "ignores a failed save"),
     ] {

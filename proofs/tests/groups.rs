@@ -50,6 +50,17 @@ fn all_nodes_of_a_host_end_in_one_step() {
 }
 
 #[test]
+fn a_cluster_that_stays_down_does_not_test_that_it_serves() {
+    let masters =
+        "slots = 2\nnode = [{ name = 'A', epoch = 1, slots = [0] }, { name = 'B', epoch = 2, slots = [1] }]";
+    for (kind, is_untried) in [("permanent_partitions", true), ("partitions", false)] {
+        let e =
+            explored(masters, &format!("[expect]\nL11 = 'holds'\n[[directives]]\nnodes = ['A']\n{kind} = 1"));
+        assert_eq!(e.world.untried().contains_key("L11"), is_untried, "{kind}");
+    }
+}
+
+#[test]
 fn a_partition_needs_two_sides_and_the_whole_failure_detection() {
     let error = |rest: &str| {
         world(SHARD, &format!("[expect]\nL2 = 'holds'\n[[directives]]\npartitions = 1\n{rest}")).unwrap_err()

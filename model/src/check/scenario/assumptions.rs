@@ -98,6 +98,14 @@ impl Assumption {
             },
         },
         Self {
+            name: "the other side of a permanent partition counts as failed",
+            dropped_by: None,
+            meaning: "Properties at rest judge the side with the majority, or else each side alone. So they \
+                can hold while both sides serve one slot. L9 says whether a minority stops",
+            needs: "`permanent_partitions`",
+            applies: |s| s.directives.iter().any(|it| it.permanent_partitions.is_some_and(|times| times > 0)),
+        },
+        Self {
             name: "nodes do not lie",
             dropped_by: Some("`mutation`"),
             meaning: "Each node follows its rules, and no stranger writes to the bus",
@@ -142,6 +150,9 @@ fn restarting(s: &Scenario) -> impl Iterator<Item = usize> {
 
 /// Whether enough masters can suspect any node that still runs, so that it may be replaced.
 fn majority_suspects_early(s: &Scenario) -> bool {
+    if s.options.suspicion_of.is_some() {
+        return false;
+    }
     let masters = Vec::from_iter((0..s.nodes.len()).filter(|node| s.nodes[*node].replica_of.is_none()));
     s.accounts().unwrap_or_default().iter().any(|(it, times)| {
         let covers =

@@ -17,12 +17,13 @@ use crate::protocol::manual_failover::ManualFailover;
 
 /// Properties that hold for no good reason if an event never happens, each with a sentence that
 /// says so.
-const PREMISES: [(&str, &str); 11] = [
+const PREMISES: [(&str, &str); 12] = [
     ("L4", "no master with a replica fails permanently in any run while a majority of the masters runs"),
     ("L5", "no slot with one owner is open in any run"),
     ("L8", "no replica is behind its master or without a connection in any run"),
-    ("L9", "no master with slots is left without a majority in any run"),
+    ("L9", "no master with slots loses its majority in any run by a permanent failure or partition"),
     ("L10", "no node fails permanently or is cut off permanently in any run"),
+    ("L11", "no run has a moment at which all owners run and a write is not served"),
     ("S17", "no replica connects or gets an entry of a stream in any run"),
     ("S18", "no write is confirmed in any run"),
     ("S19", "no write is confirmed in any run"),
