@@ -148,6 +148,28 @@ fn a_start_that_cannot_be_set_up_refutes_nothing() -> io::Result<()> {
     Ok(())
 }
 
+#[test]
+#[ignore = "long: 10 s"]
+fn a_migrate_that_only_full_coverage_refuses_refutes_nothing() -> io::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let (world, story) = (dir.path().join("world.toml"), dir.path().join("story.txt"));
+    std::fs::write(
+        &world,
+        "name = 'w'\nfamily = 'slot-migration'\nabout = 'y'\nrules = 'redis_7_0'\nslots = 3\nstale_headers = 0\n\
+         node = [{ name = 'A', epoch = 1, slots = [0] }, { name = 'B', epoch = 2, slots = [1] }, \
+         { name = 'C', epoch = 3, slots = [2] }]\nkey = [{ name = 'k', slot = 0, at = 'A' }]\n\
+         operator = [{ script = ['B: SETSLOT 0 IMPORTING A', 'A: SETSLOT 0 MIGRATING B', 'A -> B?: MOVE 0', \
+         'B: SETSLOT 0 NODE B'] }]\ndirectives = [{ nodes = ['B', 'C'], partitions = 1 }]\n\
+         options = { schedules = 2, scheduled_ends = true, clear_reports = true }\nexpect = { S6 = 'holds' }",
+    )?;
+    std::fs::write(&story, run(&tool().to_string_lossy(), &[Path::new("check"), &world], "", LIMIT)?.stdout)?;
+    says(
+        &replay("--live --world", &[&world, &story])?,
+        &["can't be tried: the nodes of a replay do not refuse"],
+    );
+    Ok(())
+}
+
 /// A master accepts a write that a partition keeps from its replica. It learns of the failover after the heal.
 const PARTITION: &str = "
 name = 'partition'

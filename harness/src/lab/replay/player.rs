@@ -261,6 +261,13 @@ impl<'a> Player<'a> {
         self.deeds[n - 1] == Deed::Timer { node: *to, timer: Timer::ElectionDelay }
     }
 
+    /// Whether the cluster is down for a node that has marked the owner of a slot FAIL.
+    fn lacks_coverage(&self, n: usize, node: usize) -> bool {
+        let state = &self.stage.world.node_states(self.states[n])[node].0;
+        let has_failed = |slot| state.owner(Slot::new(slot)).is_some_and(|it| it.is_fail());
+        !state.state_ok() && (0..state.slot_count()).any(has_failed)
+    }
+
     pub(super) fn name(&self, node: usize) -> &str {
         &self.stage.world.scenario().nodes[node].name
     }
@@ -270,6 +277,13 @@ impl<'a> Player<'a> {
             return Ok(());
         }
         match deed {
+            // Real nodes do not require full coverage, because only the slots of the world have owners.
+            Deed::Migrates { from: at, .. } | Deed::Restores { to: at, .. }
+                if self.lacks_coverage(n, *at) =>
+            {
+                let why = "the nodes of a replay do not refuse MIGRATE because the owner of another slot has failed";
+                return Err(Trouble::Impossible(why.into()));
+            }
             Deed::Hears { from, to, reply, gossip } => {
                 let message = self.heartbeat(n, *from, *to, *reply, gossip)?;
                 if *reply {
