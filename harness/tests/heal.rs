@@ -292,6 +292,103 @@ fn only_copy_without_conf(program: Program) -> io::Result<()> {
     site.heals(&format!("Make {} the master of the 5461 slots", site.address(1)))
 }
 
+/// An outdated replica has taken over while all nodes were apart.
+fn new_addresses_and_stale_successor(program: Program) -> io::Result<()> {
+    let mut site = Site::new(program, &SPREAD, &[])?;
+    site.save_and_kill(&[3])?;
+    site.cluster.nodes[0].ask(&format!("SET {} late", key_of(0, 1)))?;
+    site.save_and_kill(&[4, 5, 0, 1, 2])?;
+    (0..6).try_for_each(|n| site.relocate(n, SPREAD[n] + 10))?;
+    site.await_loading()?;
+    site.tool(&format!("cluster failover {} --takeover", site.address(9)), 0)?;
+    let (roles, others) = (site.roles()?, site.addresses()[1..].join(","));
+    for line in ["cluster fix ALL --yes".into(), format!("cluster fix ONE --node {others} --yes")] {
+        assert!(site.tool(&line, 1)?.stderr.contains(&format!("{} would delete its", site.address(6))));
+        assert_eq!(site.roles()?, roles);
+    }
+    Ok(())
+}
+
+/// The second master gets the address of the first one, whose replica then copies the wrong shard.
+fn reused_address(program: Program) -> io::Result<()> {
+    let mut site = Site::new(program, &SPREAD, &[])?;
+    site.save_and_kill(&[3, 4, 5, 0, 1, 2])?;
+    [0, 2, 4, 5].into_iter().try_for_each(|n| site.relocate(n, SPREAD[n] + 10))?;
+    site.cluster.nodes[0].dir = site.cluster.nodes[1].dir.clone();
+    site.cluster.nodes[0].restart()?;
+    site.relocate(3, SPREAD[3] + 10)?;
+    site.cluster
+        .wait("the replica has copied", |c| Ok(text(&c.nodes[10], "INFO")?.contains("link_status:up")))?;
+    let fixed = site.tool("cluster fix ALL --yes", 0)?;
+    assert!(!fixed.text().contains("--takeover"), "{}", fixed.text());
+    assert_eq!(site.first_value()?.text().as_deref(), Some("old"));
+    DATA.verify(&mut site.client()?)
+}
+
+/// No election can replace them, because no voter is left.
+fn masters_without_conf(program: Program) -> io::Result<()> {
+    let mut site = Site::new(program, &SPREAD, &[])?;
+    site.save_and_kill(&[0, 1, 2, 3, 4, 5])?;
+    site.restart_without_conf(&[0, 1, 2])?;
+    site.cluster.nodes[3..].iter_mut().try_for_each(Node::restart)?;
+    site.await_loading()?;
+    site.is_healed_by("cluster fix ALL --yes")
+}
+
+/// The replica has had no link since its start, so it is not elected.
+fn new_addresses_and_empty_master(program: Program) -> io::Result<()> {
+    let mut site = Site::new(program, &SPREAD, &[])?;
+    site.save_and_kill(&[3, 4, 5, 0, 1, 2])?;
+    (1..6).try_for_each(|n| site.relocate(n, SPREAD[n] + 10))?;
+    site.start(SPREAD[0] + 10)?;
+    site.await_loading()?;
+    site.is_healed_by("cluster fix ALL --yes")
+}
+
+fn most_masters_recreated(program: Program) -> io::Result<()> {
+    let mut site = Site::new(program, &SPREAD, &[])?;
+    site.cluster.nodes[..2].iter_mut().for_each(Node::kill);
+    SPREAD[..2].iter().try_for_each(|host| site.start(*host).map(drop))?;
+    assert!(site.tool("cluster fix ALL --yes", 1)?.stderr.contains("promotes their replicas without votes"));
+    site.is_healed_by("cluster fix ALL --yes --fix-with-unreachable-masters")
+}
+
+fn lost_shard(program: Program) -> io::Result<()> {
+    let mut site = Site::new(program, &SPREAD, &[])?;
+    for n in [3, 0] {
+        site.cluster.nodes[n].kill();
+        site.start(SPREAD[n])?;
+    }
+    assert!(
+        site.tool("cluster fix ALL --yes", 1)?
+            .stderr
+            .contains("no named node has the keys of the 5461 slots")
+    );
+    site.tool("cluster fix ALL --yes --fix-with-unreachable-masters", 0)?;
+    says(&site.tool("audit ONE", 0)?, &["6 nodes answer, 0 do not", "the 3 masters"]);
+    Ok(())
+}
+
+/// A node keeps the greatest epoch that it has recorded for a peer.
+fn overrated_epoch(program: Program) -> io::Result<()> {
+    let mut site = Site::new(program, &SPREAD, &[])?;
+    let view = site.cluster.nodes[3].view()?;
+    let lowest =
+        view.iter().filter(|it| it.flags.contains("master")).min_by_key(|it| it.epoch).expect("a master");
+    site.save_and_kill(&[3])?;
+    let conf = site.cluster.nodes[3].dir.join("nodes.conf");
+    let raise = |line: &str| match line.starts_with(&lowest.id) {
+        true => {
+            line.replace(&format!(" {} connected", lowest.epoch), &format!(" {} connected", lowest.epoch + 1))
+        }
+        false => line.to_owned(),
+    };
+    fs::write(&conf, String::from_iter(fs::read_to_string(&conf)?.lines().map(|line| raise(line) + "\n")))?;
+    site.cluster.nodes[3].restart()?;
+    site.cluster.wait("it has its link", |c| Ok(text(&c.nodes[3], "INFO")?.contains("link_status:up")))?;
+    site.heals("take a config epoch above")
+}
+
 macro_rules! on_each_server {
     ($($case:ident: $ours:literal, $valkey:literal;)*) => {$(
         mod $case {
@@ -328,7 +425,25 @@ on_each_server! {
     no_conf_and_no_history: "long: 5 s", "needs Valkey 9.1";
     some_without_conf: "long: 5 s", "long: 5 s";
     only_copy_without_conf: "long: 5 s", "long: 5 s";
+    new_addresses_and_stale_successor: "long: 5 s", "needs Valkey 9.1";
+    new_addresses_and_empty_master: "long: 5 s", "long: 5 s";
+    most_masters_recreated: "long: 5 s", "long: 5 s";
+    lost_shard: "long: 5 s", "long: 5 s";
 }
+
+macro_rules! on_valkey {
+    ($($case:ident),*) => {
+        mod on_valkey {
+            $(#[test]
+            #[ignore = "long: 5 s, needs Valkey 9.1"]
+            fn $case() -> std::io::Result<()> {
+                super::$case(super::valkey())
+            })*
+        }
+    };
+}
+
+on_valkey!(reused_address, masters_without_conf, overrated_epoch);
 
 #[test]
 #[ignore = "slow"]

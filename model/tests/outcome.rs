@@ -229,6 +229,15 @@ fn a_master_leaves_after_its_replica_and_is_reset_last() {
 }
 
 #[test]
+fn a_copy_of_another_shard_is_no_last_copy() {
+    for (stream, is_ahead) in [("b", false), ("older", true)] {
+        let mut nodes = after(&[UNLINKED, EMPTY]);
+        at(&mut nodes, R).holding.position = Some((stream.into(), 100));
+        assert_eq!(is_ahead_of_master(id(R), &nodes), is_ahead, "{stream}");
+    }
+}
+
+#[test]
 fn only_the_newer_of_two_replicas_is_named_and_promoted() {
     let mut nodes = after(&[RESTART, EMPTY]);
     let mut stale = after(&[UNLINKED, FROM_SNAPSHOT])[&id(R)].clone();

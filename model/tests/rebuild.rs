@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use slotproof_model::recipe::rebuild::{Duplicate, Holder, Obstacle, missing_shard, rebuild};
+use slotproof_model::recipe::rebuild::{Duplicate, Holder, Obstacle, missing_shard, outbid, rebuild};
 use slotproof_model::recipe::sighting::Sighting;
 use slotproof_model::{NodeId, SLOTS, Slot, key_slot};
 
@@ -13,13 +13,7 @@ fn node(seed: u128, range: &Range<u16>, snapshot: Option<(&str, u64)>) -> Holder
     let mut data = with_keys("k", 300, range);
     data.fork = snapshot.map(|(stream, offset)| (stream.into(), offset + 1));
     data.holding.position = Some((format!("own {seed}"), snapshot.map_or(0, |it| it.1)));
-    Holder {
-        id: NodeId::from_seed(seed),
-        used_slots: data.slots.len(),
-        data,
-        has_epoch: false,
-        is_unwritten: true,
-    }
+    Holder { id: NodeId::from_seed(seed), used_slots: data.slots.len(), data, epoch: 0, is_unwritten: true }
 }
 
 fn with_keys(prefix: &str, keys: usize, range: &Range<u16>) -> Sighting {
@@ -63,7 +57,7 @@ fn a_copy_with_writes_of_its_own_is_not_superseded() {
 
 #[test]
 fn a_node_of_another_cluster_gets_no_place() {
-    for foreign in [node(3, &(0..SLOTS), None), Holder { has_epoch: true, ..node(3, &THIRDS[0], None) }] {
+    for foreign in [node(3, &(0..SLOTS), None), Holder { epoch: 1, ..node(3, &THIRDS[0], None) }] {
         assert!(matches!(rebuild(&three(), &[foreign], &[], true), Err(Obstacle::SharedSlots(..))));
     }
 }
@@ -91,4 +85,16 @@ fn numbered_keys_do_not_look_like_a_missing_shard() {
             assert_eq!(missing_shard(&shards.each_ref()), None, "{keys} keys like {prefix}0");
         }
     }
+}
+
+#[test]
+fn a_master_may_meet_its_successor_only_if_that_has_its_writes() {
+    let loser = |offset, keys, needs_proof| {
+        let mut successor = Holder { epoch: 7, ..node(3, &THIRDS[0], Some(("a", offset))) };
+        successor.data.holding.keys = Some(keys);
+        outbid(&[three(), vec![successor]].concat(), needs_proof).map(|[it, _]| it.id)
+    };
+    let first = Some(three()[0].id);
+    assert_eq!([loser(50, 2, true), loser(49, 2, true), loser(49, 2, false)], [None, first, first]);
+    assert_eq!([loser(49, 300, true), loser(49, 300, false)], [first, None]);
 }

@@ -24,8 +24,8 @@ pub struct Holder {
     pub data: Sighting,
     /// The number of slots of which it has keys.
     pub used_slots: usize,
-    /// Whether it has a config epoch. A lone node gets one when it is chosen as a master.
-    pub has_epoch: bool,
+    /// Its config epoch. That of a lone node is 0 until it is chosen as a master.
+    pub epoch: u64,
     /// Whether no client has written there since it loaded its snapshot.
     pub is_unwritten: bool,
 }
@@ -72,7 +72,7 @@ pub fn rebuild(
     gives_up_shards: bool,
 ) -> Result<Rebuild, Obstacle> {
     // The newest copy of a shard comes first. An interrupted run has chosen those with an epoch.
-    let rank = |it: &Holder| (it.has_epoch, it.data.fork.as_ref().map(|fork| fork.1), it.data.holding.keys);
+    let rank = |it: &Holder| (it.epoch > 0, it.data.fork.as_ref().map(|fork| fork.1), it.data.holding.keys);
     let ranked = BTreeMap::from_iter(lone.iter().enumerate().map(|(n, it)| ((Reverse(rank(it)), n), it)));
     let (mut chosen, mut duplicates): (Vec<&Holder>, _) = (Vec::new(), Vec::new());
     for node in ranked.into_values() {
@@ -86,7 +86,7 @@ pub fn rebuild(
         };
         let is_superseded = master.supersedes(node);
         // With an epoch it could win the slots, and the master would delete its keys.
-        if node.has_epoch || !is_superseded && shared(master) * 2 <= node.data.slots.len() {
+        if node.epoch > 0 || !is_superseded && shared(master) * 2 <= node.data.slots.len() {
             return Err(Obstacle::SharedSlots(node.id, master.id));
         }
         duplicates.push(Duplicate { node: node.id, master: master.id, is_superseded });
@@ -122,6 +122,23 @@ pub fn missing_shard(owners: &[&Holder]) -> Option<Slot> {
     // A few keys prove nothing, but a cluster seldom has only one shard.
     let is_lopsided = owners.len() == 1 && length > all / 2;
     (is_lopsided || length >= SMALLEST_SHARD && chance < certain / RARITY).then(|| Slot::new(first as u16))
+}
+
+/// Returns a master and the rival to which it would lose writes if they met. The claim with the
+/// greater epoch wins, and the other master deletes its keys.
+///
+/// With `needs_proof`, the histories must show that the rival has had each write. Otherwise a rival
+/// with at least as many keys passes too.
+pub fn outbid(masters: &[Holder], needs_proof: bool) -> Option<[&Holder; 2]> {
+    let mut pairs = masters.iter().flat_map(|it| masters.iter().map(move |rival| [it, rival]));
+    pairs.find(|[it, rival]| {
+        it.id != rival.id
+            && it.epoch <= rival.epoch
+            && overlap(&it.data.slots, &rival.data.slots) > 0
+            && it.data.may_have_keys()
+            && !rival.supersedes(it)
+            && (needs_proof || it.data.holding.keys > rival.data.holding.keys)
+    })
 }
 
 impl Holder {

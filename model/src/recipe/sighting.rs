@@ -131,11 +131,28 @@ pub fn is_ahead_of_master(replica: NodeId, nodes: &Sightings) -> bool {
             Some(LastCopy::OtherHistory) => !nodes.get(&leader(*id, nodes)).is_some_and(|it| it.is_durable),
             sign => sign == Some(LastCopy::FewerKeys),
         };
-        has_sign && nodes[id].holding.keys.is_some() && !awaits_first_copy(*id, nodes)
+        has_sign
+            && nodes[id].holding.keys.is_some()
+            && !awaits_first_copy(*id, nodes)
+            && !has_foreign_copy(*id, nodes)
     };
     // Offsets keep growing across failovers, and are 0 after a start from an append-only file.
     is_ahead(&replica)
         && shard(replica, nodes).filter(is_ahead).all(|id| nodes[&id].offset() <= nodes[&replica].offset())
+}
+
+/// Whether a replica has the data of another shard's master, as when that one has taken the address
+/// of its own master. It has no last copy, and its election would empty its shard.
+pub fn has_foreign_copy(replica: NodeId, nodes: &Sightings) -> bool {
+    let (Some(own), Some(master)) = (nodes.get(&replica), nodes.get(&leader(replica, nodes))) else {
+        return false;
+    };
+    let is_foreign =
+        |it: &Sighting| !it.slots.is_empty() && it.slots.iter_beyond(&master.slots).count() == it.slots.len();
+    own.stream().is_some()
+        && own.stream() != master.stream()
+        && !master.slots.is_empty()
+        && nodes.values().any(|it| it.is_master() && it.stream() == own.stream() && is_foreign(it))
 }
 
 /// Whether a replica has another history only because it has restarted or come from another shard,

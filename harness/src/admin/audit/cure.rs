@@ -7,10 +7,11 @@ use slotproof_model::recipe::membership::{Manner, Step};
 use slotproof_model::recipe::rebuild::{Duplicate, Obstacle, rebuild};
 use slotproof_model::{NodeId, SlotSet};
 
+use crate::admin::manager::candidate::{Candidate, Start, too_few_votes};
 use crate::admin::manager::jobs::shown;
 use crate::admin::manager::placement::Placement;
 use crate::admin::manager::roster::Roster;
-use crate::admin::manager::{Absent, Member, Survey, failed, masterless, set_of};
+use crate::admin::manager::{Absent, Member, Survey, Way, failed, masterless, set_of};
 
 /// One change of members.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,9 +20,11 @@ pub(crate) enum Cure {
     Introduce(Vec<NodeId>),
     /// The cluster gets time to notice that this node has failed, and to replace it.
     AwaitFailure(NodeId),
-    /// This replica replaces a master at whose address another node runs. Peers stop sending
-    /// heartbeats to such a master, so they may never find that it has failed.
-    Succeed(NodeId),
+    /// This replica replaces a master that was recreated. No election does that if too few masters are
+    /// left, if the replica has had no link, or if peers stop pinging an address that another node has.
+    Succeed(NodeId, Way),
+    /// This master takes a new config epoch, because a peer has recorded a greater one for it.
+    RaiseEpoch(NodeId),
     /// These lone nodes join as the masters of these slots.
     Rebuild(Vec<(NodeId, SlotSet)>),
     /// A lone node with keys joins as a replica.
@@ -48,9 +51,12 @@ pub(crate) fn of_members(roster: &mut Roster, gives_up_shards: bool) -> io::Resu
         let known = roster.named.keys().copied().filter(|id| survey.knows_any(&[*id]));
         return Ok(vec![Cure::Introduce(known.collect())]);
     }
-    let awaited = survey.absent.iter().filter(|it| !roster.is_displaced(it) && !is_given_up(survey, it));
-    let awaited = Vec::from_iter(awaited.map(|it| Cure::AwaitFailure(it.id)));
-    if !roster.lone.is_empty() && !awaited.is_empty() {
+    let silent = survey.absent.iter().filter(|it| !roster.lone.is_empty() && !roster.is_displaced(it));
+    let mut awaited = Vec::new();
+    for id in Vec::from_iter(silent.map(|it| it.id)) {
+        awaited.extend(is_awaited(&mut roster.survey, id)?.then_some(Cure::AwaitFailure(id)));
+    }
+    if !awaited.is_empty() {
         return Ok(awaited);
     }
     let mut cures = Vec::from_iter(replaced(roster).into_iter().map(Cure::Forget));
@@ -66,12 +72,33 @@ pub(crate) fn of_roles(roster: &Roster) -> Vec<Cure> {
     let better = Placement::new(&seats, roster.survey.silent_owners())
         .improve(&idle(roster), &Vec::from_iter(newcomers.iter().map(|it| it.id)));
     let added = better.replicas.into_iter().map(|(node, master)| Cure::AddReplica(node, master));
-    added.chain(better.groups.into_iter().map(Cure::Rearrange)).collect()
+    let raised = overrated(&roster.survey).into_iter().map(Cure::RaiseEpoch);
+    raised.chain(added).chain(better.groups.into_iter().map(Cure::Rearrange)).collect()
 }
 
-/// Whether the members suspect a node, and no replica is left to take its place.
-pub(crate) fn is_given_up(survey: &Survey, absent: &Absent) -> bool {
-    survey.is_suspected(&absent.id) && !(absent.has_slots && survey.replicas_of(&absent.id) > 0)
+/// Returns the owners for which a peer has recorded a greater epoch than they have, as after two have
+/// swapped addresses. There are none while a silent node may have a newer claim.
+pub(super) fn overrated(survey: &Survey) -> Vec<NodeId> {
+    let is_overrated =
+        |it: &&Member| survey.viewers().any(|v| v.seen(&it.id).is_some_and(|seen| seen.epoch > it.epoch));
+    let owners = survey.masters().filter(|it| survey.absent.is_empty() && !it.slots.is_empty());
+    owners.filter(is_overrated).map(|it| it.id).collect()
+}
+
+/// Whether the members do not suspect a silent node yet, or can still elect a replica in its place.
+pub(crate) fn is_awaited(survey: &mut Survey, id: NodeId) -> io::Result<bool> {
+    let Some(has_slots) = survey.absent.iter().find(|it| it.id == id).map(|it| it.has_slots) else {
+        return Ok(false);
+    };
+    let replicas = survey.members.iter().filter(|it| has_slots && it.master == Some(id));
+    for replica in Vec::from_iter(replicas.map(|it| it.id)) {
+        let candidate = Candidate::ask(survey.peer(&replica)?)?;
+        if survey.member(&replica).is_some_and(|it| candidate.obstacle(survey, it, Start::Failure).is_none())
+        {
+            return Ok(true);
+        }
+    }
+    Ok(!survey.is_suspected(&id))
 }
 
 fn idle(roster: &Roster) -> Vec<NodeId> {
@@ -107,7 +134,12 @@ fn of_data(roster: &mut Roster, gives_up_shards: bool) -> io::Result<Vec<Cure>> 
     }
     let (mut cures, mut members, mut orphaned, mut gone) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
     let owners = roster.survey.absent.iter().filter(|it| it.has_slots);
-    for (id, is_displaced) in Vec::from_iter(owners.map(|it| (it.id, roster.is_displaced(it)))) {
+    let owners = Vec::from_iter(owners.map(|it| (it.id, roster.is_displaced(it))));
+    // A master that is only down may come back with newer keys. So a new node must stand for each one.
+    let are_recreated = owners.len() <= roster.lone.len()
+        && roster.survey.members.iter().all(|it| roster.named.contains_key(&it.id));
+    let mut newcomers = Vec::from_iter(roster.lone.iter().filter(|it| roster.is_empty(it)).map(|it| it.id));
+    for (id, is_displaced) in owners {
         let survey = &mut roster.survey;
         let lines = Vec::from_iter(survey.members.iter().filter_map(|it| it.seen(&id)));
         let uncovered = survey.uncovered();
@@ -115,17 +147,33 @@ fn of_data(roster: &mut Roster, gives_up_shards: bool) -> io::Result<Vec<Cure>> 
         let slots = Vec::from_iter(slots.map(u16::from));
         let is_held =
             lone.iter().any(|it| it.data.slots.iter().any(|s| slots.binary_search(&s.into()).is_ok()));
-        match heir(survey, id, &slots, gives_up_shards && !is_held)?.filter(|_| is_displaced) {
-            Some(heir) => {
-                let mut holder = heir.holder()?;
-                holder.data.slots = set_of(slots);
-                cures.push(Cure::Succeed(holder.id));
-                members.push(holder);
+        let is_gone = is_displaced || are_recreated;
+        if let Some(heir) = heir(survey, id, &slots, gives_up_shards && !is_held)?.filter(|_| is_gone) {
+            let mut holder = heir.holder()?;
+            holder.data.slots = set_of(slots);
+            let way = succession(survey, holder.id, is_displaced || is_held || gives_up_shards)?;
+            cures.push(Cure::Succeed(holder.id, way));
+            members.push(holder);
+        } else if is_gone
+            && !is_held
+            && survey.replicas_of(&id) == 0
+            && let Some(new) = newcomers.pop()
+        {
+            let slots = set_of(slots);
+            if !gives_up_shards {
+                return Err(failed(format!(
+                    "no named node has the keys of the {}, whose master {id} does not answer. Start it or its replica, \
+                     and name that node. If the shard is lost, --fix-with-unreachable-masters begins it again without keys",
+                    shown(&slots)
+                )));
             }
-            None => {
-                orphaned.push(set_of(slots));
-                gone.push(Cure::Forget(id));
-            }
+            masterless::not_at_replicas(survey, &slots)?;
+            cures.extend([Cure::Rebuild(vec![(new, slots)]), Cure::Forget(id)]);
+            // The next round knows the new master.
+            return Ok(cures);
+        } else {
+            orphaned.push(set_of(slots));
+            gone.push(Cure::Forget(id));
         }
     }
     if lone.is_empty() {
@@ -143,6 +191,20 @@ fn of_data(roster: &mut Roster, gives_up_shards: bool) -> io::Result<Vec<Cure>> 
     }
     cures.extend(plan.duplicates.into_iter().map(Cure::Demote));
     Ok(cures)
+}
+
+/// Returns how a replica can replace its master. Without a majority, the other masters may run beyond a
+/// partition, and would lose their slots. So that needs a sign that the master `has_ended`.
+fn succession(survey: &Survey, replica: NodeId, has_ended: bool) -> io::Result<Way> {
+    match survey.member(&replica).and_then(|it| too_few_votes(survey, it, Start::Command)) {
+        None => Ok(Way::Force),
+        Some(_) if has_ended => Ok(Way::Takeover),
+        Some(why) => Err(failed(format!(
+            "{} cannot be elected: {why}. If the other masters run, name them. If they are lost, \
+             --fix-with-unreachable-masters promotes their replicas without votes",
+            survey.called(&replica)
+        ))),
+    }
 }
 
 /// Returns the replica with the newest keys of a master's slots. One without any may have copied the
@@ -199,8 +261,12 @@ impl Cure {
         let sentence = match self {
             Self::Introduce(_) => "Tell all nodes the new addresses".into(),
             Self::AwaitFailure(id) => format!("Wait until the cluster has noticed the failure of {id}"),
-            Self::Succeed(id) => {
-                format!("Promote {}, because another node has the address of its master", called(id))
+            Self::Succeed(id, way) => {
+                let votes = if *way == Way::Takeover { " without votes" } else { "" };
+                format!("Promote {}{votes}, because its master has been recreated", called(id))
+            }
+            Self::RaiseEpoch(id) => {
+                format!("Let {} take a config epoch above those that its peers record", called(id))
             }
             Self::Rebuild(masters) => {
                 let joins =

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
+use super::cure::overrated;
 use super::kind::{About, Further, Kind};
 use super::report::Detail;
 use crate::admin::manager::{Member, Survey, moved, quote};
@@ -72,6 +73,9 @@ impl Remedy {
             ) => (Action::Repair, fix()),
             Some(Kind::SlotWithSeveralOwners) => (Action::Repair, fix() + " --search-multiple-owners"),
             Some(Kind::ReplicaWithoutMaster) => (Action::Arrange, all()),
+            Some(Kind::DifferentEpochs) if node().is_some_and(|it| overrated(survey).contains(&it.id)) => {
+                (Action::Arrange, all())
+            }
             None if is(Further::StuckMigration) => (Action::Repair, fix()),
             None if is(Further::ForgottenReplica) => (Action::Repair, fix_all(detail.nodes.iter().cloned())),
             None if is(Further::UnreachableAddress) => match node() {

@@ -8,11 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::IpAddr;
 
+use slotproof_model::recipe::membership::Consent;
 use slotproof_model::{Address, Flags, NodeId};
 
 use super::info::directive;
 use super::survey::{Member, Seen, Survey};
-use super::{Console, JOINING, failed, within};
+use super::{Console, JOINING, failed, reunion, within};
 use crate::admin::observe::{Link, Reading};
 
 /// A node at an address that the operator has named.
@@ -43,10 +44,26 @@ impl Named {
 /// Tells all nodes the addresses of those at `given` (`host:port`), and waits until they use them.
 ///
 /// # Errors
-/// When no node of this cluster answers at one of the addresses. Nothing was sent then. Also when the
-/// nodes do not reach each other.
-pub(crate) fn introduce(console: &mut dyn Console, survey: &mut Survey, given: &[String]) -> io::Result<()> {
-    let mut named = verified(survey, given)?;
+/// When no node of this cluster answers at one of the addresses, or a master would lose keys that the
+/// operator has not given up. Nothing was sent then. Also when the nodes do not reach each other.
+pub(crate) fn introduce(
+    console: &mut dyn Console,
+    survey: &mut Survey,
+    given: &[String],
+    consent: Consent,
+) -> io::Result<()> {
+    let named = verified(survey, given)?;
+    let (mut all, access) = (survey.addresses(), survey.access.clone());
+    all.extend(named.iter().map(|(id, it)| (*id, it.member.address())));
+    reunion::spare_masters(&all, &access, consent)?;
+    reunion::without_strays(&all, &access, || tell_masters_first(console, survey, named))
+}
+
+fn tell_masters_first(
+    console: &mut dyn Console,
+    survey: &mut Survey,
+    mut named: BTreeMap<NodeId, Named>,
+) -> io::Result<()> {
     // Masters that meet share their old suspicions, and mark others as failed. A replica that heard of
     // that would be elected, perhaps without the last writes. So replicas come when the marks are gone.
     let nodes = || survey.members.iter().chain(named.values().map(|it| &it.member));

@@ -145,7 +145,7 @@ impl Member {
             id: self.id,
             data,
             used_slots: held.len(),
-            has_epoch: self.epoch > 0,
+            epoch: self.epoch,
             is_unwritten: reading.is_unwritten(),
         })
     }

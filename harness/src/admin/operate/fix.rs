@@ -22,6 +22,7 @@
 use std::io;
 
 use slotproof_model::NodeId;
+use slotproof_model::recipe::membership::Consent;
 use slotproof_model::recipe::outcome::Goal;
 
 use super::heal::{Healing, correct_addresses};
@@ -285,7 +286,8 @@ fn assemble(
             access,
             how.yes,
         )?;
-        moved::introduce(console, &mut Survey::take(entry, access)?, &options.new_addresses)?;
+        let consent = if options.discard_last_copy { Consent::Last } else { Consent::Older };
+        moved::introduce(console, &mut Survey::take(entry, access)?, &options.new_addresses, consent)?;
     }
     let first = wait_for_agreement(entry, access);
     let is_missed =

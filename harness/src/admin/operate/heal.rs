@@ -59,7 +59,10 @@ impl<'a> Healing<'a> {
         let mut all = roster.named.clone();
         all.extend(roster.survey.addresses());
         run.begin(console, &roster.survey, &all)?;
-        run.warn_of_last_copies(console, &roster.survey);
+        // The survey lacks the nodes that have moved, and the warning needs their addresses.
+        let named = self.addresses.iter().map(|address| Member::at(address, self.access));
+        let named = Survey::of_members(&self.entry, self.access, named.collect::<io::Result<_>>()?);
+        run.warn_of_last_copies(console, &named);
         let gives_up_shards = self.options.wanted.with_unreachable_masters;
         self.apply(console, run, |roster| cure::of_members(roster, gives_up_shards)).map(drop)
     }
@@ -160,10 +163,12 @@ impl<'a> Healing<'a> {
                     self.overwrites_nothing(roster, nodes)?;
                 }
                 let addresses = Vec::from_iter(nodes.iter().map(|id| roster.called(id)));
-                moved::introduce(console, &mut self.survey()?, &addresses)
+                let consent = if self.options.discard_last_copy { Consent::Last } else { Consent::Spare };
+                moved::introduce(console, &mut self.survey()?, &addresses, consent)
             }
             Cure::AwaitFailure(id) => await_failure(self.survey()?, *id),
-            Cure::Succeed(id) => self.succeed(console, run, &roster.called(id)),
+            Cure::Succeed(id, way) => self.succeed(console, run, &roster.called(id), *way),
+            Cure::RaiseEpoch(id) => self.survey()?.peer(id)?.text(&["CLUSTER", "BUMPEPOCH"]).map(drop),
             Cure::Rebuild(masters) => rebuild::join_masters(roster, masters).map(|entry| self.entry = entry),
             Cure::Demote(it) => {
                 copying.push([it.node, it.master]);
@@ -222,8 +227,8 @@ impl<'a> Healing<'a> {
         })
     }
 
-    fn succeed(&self, console: &mut dyn Console, run: &mut Run, replica: &str) -> io::Result<()> {
-        let promoted = self.promote(console, run, replica, Way::Force);
+    fn succeed(&self, console: &mut dyn Console, run: &mut Run, replica: &str, way: Way) -> io::Result<()> {
+        let promoted = self.promote(console, run, replica, way);
         // An election may have been quicker. The goal of the run still checks its result.
         if promoted.is_err() && Member::at(replica, self.access)?.is_master() { Ok(()) } else { promoted }
     }
@@ -298,7 +303,7 @@ fn await_failure(mut survey: Survey, id: NodeId) -> io::Result<()> {
     let limit = recovery_time(&mut survey);
     let is_over = within(limit, || {
         survey = survey.again()?;
-        Ok(survey.absent.iter().find(|it| it.id == id).is_none_or(|it| cure::is_given_up(&survey, it)))
+        cure::is_awaited(&mut survey, id).map(|is_awaited| !is_awaited)
     })?;
     match is_over {
         true => wait_for_agreement(&survey.entry, &survey.access).map(drop),
