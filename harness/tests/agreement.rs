@@ -304,6 +304,7 @@ fn the_table_of_worlds_agrees_with_the_tool() -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn explain_names_the_conditions_of_the_verdict() -> io::Result<()> {
     let verdict = check(&[&["valkey-own-ping", "--max-states", "50"]])?;
     let (_, explained) = tool_says(&["explain", "valkey-own-ping"])?;

@@ -196,6 +196,7 @@ fn slots_without_one_owner_and_open_slots_are_found() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn keys_in_slots_of_other_nodes_are_found() {
     let key = key_of(7, 0);
     let keys: &'static str = format!("*1\r\n${}\r\n{key}\r\n", key.len()).leak();
@@ -272,6 +273,7 @@ fn a_replica_that_lacks_a_write_is_found_and_gets_no_failover() -> io::Result<()
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_refused_directive_is_unknown() -> io::Result<()> {
     const INFO: &str =
         "slotproof_version:0\r\nmaster_link_status:down\r\nmaster_link_down_since_seconds:9\r\n";

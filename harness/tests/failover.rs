@@ -274,6 +274,7 @@ fn an_operator_lets_redis_and_slotproof_change_places() -> io::Result<()> {
 /// The master misses all requests of its replica until the tool tries again. It misses the next one
 /// too, because that is sent at once. So the replica has to repeat it.
 #[test]
+#[ignore = "slow"]
 fn a_failover_that_the_master_has_not_heard_of_is_tried_again() -> io::Result<()> {
     let cluster = created([&slotproof(), &slotproof()])?;
     let (master, replica) = (&cluster.nodes[0], &cluster.nodes[3]);

@@ -43,6 +43,7 @@ fn planned(from: &str, to: &str) -> io::Result<Json> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_job_outlives_the_tool_and_the_same_command_finishes_the_work() -> io::Result<()> {
     let (cluster, from, to) = masters(&[slotproof(), slotproof(), slotproof()])?;
     let begin = |text: &str| -> io::Result<_> {

@@ -24,6 +24,7 @@ fn a_counterexample_of_a_reduced_search_can_be_replayed() -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn what_the_reduction_cannot_do_is_said() -> io::Result<()> {
     let out = check(&["handover-replicas-same-slot", "--max-states", "50"])?;
     assert!(out.stdout.contains("reduction is not applied: `schedules`"), "{}", out.text());

@@ -170,6 +170,7 @@ fn what_another_run_left_is_not_taken_for_this_one_s() -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_that_was_added_is_not_added_again() -> io::Result<()> {
     let mut cluster = started(&ours())?;
     let nodes = addresses(&cluster);

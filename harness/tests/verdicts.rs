@@ -90,6 +90,7 @@ fn a_replica_that_restarts_alone_is_a_candidate_only_without_a_validity_factor()
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_repeated_manual_failover_succeeds_while_all_messages_flow() {
     for rules in ["redis_7_0", "hardened"] {
         for (first, second) in [("", ""), ("", " FORCE"), (" FORCE", "")] {

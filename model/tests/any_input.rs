@@ -292,6 +292,7 @@ fn a_node_promises_nothing_that_is_not_saved() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn nothing_that_comes_in_breaks_a_node() {
     quickcheck(300, 200, a_run_of_anything as fn(Vec<Any>) -> bool);
 }

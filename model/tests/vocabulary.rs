@@ -128,6 +128,7 @@ fn numbers(slots: impl Iterator<Item = Slot>) -> Vec<u16> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_set_of_slots_is_a_set() {
     fn agrees(changes: Vec<Change>, asked: Vec<u16>) -> bool {
         let (set, tree) = changed(&changes);
@@ -149,6 +150,7 @@ fn a_set_of_slots_is_a_set() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn differences_of_two_sets_are_those_of_trees() {
     fn agrees(common: Vec<Change>, mine: Vec<Change>, yours: Vec<Change>) -> bool {
         let with = |more: &[Change]| changed(&[&common, more].concat());

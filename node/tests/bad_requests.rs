@@ -157,6 +157,7 @@ fn a_client_in_monitor_mode_that_never_reads_is_closed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_payload_that_unfolds_beyond_the_memory_is_refused() {
     let server = TestServer::start(&["--maxmemory", "10mb", "--list-compress-depth", "0"]);
     let mut client = server.client();

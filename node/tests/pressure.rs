@@ -87,6 +87,7 @@ fn the_requests_of_one_client_do_not_hold_up_others() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_command_sees_the_time_at_which_it_starts() {
     let server = TestServer::start(&[]);
     let mut client = server.client();

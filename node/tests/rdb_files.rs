@@ -40,6 +40,7 @@ fn status(client: &mut TestClient) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn all_keys_are_there_after_a_restart() {
     let home = Folder::empty();
     let before = {

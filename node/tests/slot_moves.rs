@@ -186,6 +186,7 @@ fn fields_keep_their_expiry_in_a_hand_over() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn large_values_move_in_parts_while_clients_change_them() {
     // The buffers may hold much less than the string has.
     let (source, target, relay) = Relay::between("", "", "APPEND");

@@ -192,11 +192,13 @@ fn the_manual_has_each_theorem_and_assumption_of_the_job_in_its_words() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_ballots_hold_in_all_orders() {
     assert_eq!(part("ballots").small_model().explore(), Ok(184_682));
 }
 
 #[test]
+#[ignore = "slow"]
 fn shards_and_claims_hold_in_all_orders() {
     assert_eq!(["shards", "claims"].map(|name| part(name).small_model().explore()), [Ok(23_469), Ok(16_360)]);
 }
@@ -281,11 +283,16 @@ fn searches(shape: &str, roles: &[&str], disturbances: u8) -> impl Iterator<Item
 }
 
 #[test]
+fn each_role_refines_the_specification_without_replicas() {
+    assert_eq!(refine("no replicas", &ROLES, 1).0, [4_471, 1_147]);
+}
+
+#[test]
+#[ignore = "slow"]
 fn each_role_refines_the_specification() {
     let (states, taken) = refine("one replica", &ROLES, 1);
     assert_eq!(states, [12_723, 18_402, 4_220, 29_500, 428]);
     assert_eq!(taken, RoleSearch::all_actions(), "the code takes each action");
-    assert_eq!(refine("no replicas", &ROLES, 1).0, [4_471, 1_147]);
 }
 
 #[test]

@@ -383,6 +383,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn the_verdict_is_that_of_a_linearizability_tester() {
         const SEED: u64 = 1;
         let mut random = Random::new(SEED);

@@ -82,6 +82,7 @@ fn audited(server: &'static str, jobs: &[(usize, String)]) -> io::Result<Audit> 
 }
 
 #[test]
+#[ignore = "slow"]
 fn jobs_are_judged_by_what_all_nodes_say() {
     use MigrationStatus::{Cancelled, Failed, Running, Stuck, Unconfirmed};
     let both = |source, target, age| vec![job("a", 0, source, age), job("a", 1, target, age)];

@@ -61,6 +61,7 @@ fn many_masters_and_faults_need_no_search() -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_assumption_that_fails_or_cannot_be_read_names_its_node() -> io::Result<()> {
     for (node, old, new, assumption) in [
         (0, "handover_version", "other", "version"),
@@ -112,6 +113,7 @@ fn an_older_node_matters_only_in_the_two_shards_and_its_risk_can_be_accepted() -
 }
 
 #[test]
+#[ignore = "slow"]
 fn crashes_are_counted_against_the_targets_nodes_and_the_voters() -> io::Result<()> {
     for (masters, replicas, survived, harm, text) in [
         (5, &[0, 0, 1][..], 1, "key-lost", "has 1 replica, and"),

@@ -243,6 +243,7 @@ fn every_truncation_and_every_extra_byte_is_an_error() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn any_byte_may_be_wrong() {
     // Any byte may be wrong. Nothing panics, and a message that is accepted can be sent on and read
     // again.

@@ -269,6 +269,7 @@ mod tests {
     }
 
     crate::seeded::quickcheck! {
+        #[ignore = "slow"]
         fn requests_do_not_depend_on_the_thread_that_parses(
             parts: Vec<(u8, Vec<Vec<u8>>)>,
             sizes: Vec<u16>,

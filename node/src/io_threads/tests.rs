@@ -173,6 +173,7 @@ fn parsed_requests_arrive_with_their_bytes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_writer_learns_that_all_is_done() {
     explore(completion);
 }

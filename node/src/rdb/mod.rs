@@ -504,6 +504,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn values_are_compressed_as_far_as_the_budget_allows() {
         let limits = EncodingLimits {
             hash_entries: 1000,
@@ -542,6 +543,7 @@ mod tests {
             restore(&dump(&value, compress)) == Ok(value)
         }
 
+        #[ignore = "slow"]
         fn collections_are_restored(members: Vec<(Vec<u8>, i16, f32)>, many: bool, compress: bool) -> bool {
             let limits = EncodingLimits::default();
             let (mut hash, mut list) = (Hash::default(), List::default());

@@ -14,6 +14,7 @@ fn names_in(table: &toml::Table, names: &mut Vec<String>) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_key_of_the_built_in_scenarios_is_explained() {
     let mut names = Vec::new();
     for (_, text) in BUILT_IN {

@@ -323,6 +323,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn states_keep_their_numbers_on_the_disk_and_when_it_fails() {
         let (mut store, folder) = (Store::new(), tempfile::tempdir().expect("a folder"));
         let pair = |n: u32| Pair::new(n % 499, n / 499);

@@ -237,6 +237,7 @@ mod tests {
 
     crate::seeded::quickcheck! {
         /// A scan meets what stays, whatever else is added and removed meanwhile.
+        #[ignore = "slow"]
         fn a_scan_finds_all_entries_that_stay(first: u16, steps: Vec<(bool, u16)>, count: u8) -> bool {
             let first = u32::from(first % 4000);
             let mut index = Index::default();

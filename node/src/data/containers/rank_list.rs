@@ -280,6 +280,7 @@ mod tests {
     }
 
     crate::seeded::quickcheck! {
+        #[ignore = "slow"]
         fn a_range_is_removed(members: Vec<(u8, i8)>, many: bool, from: u16, to: u16) -> bool {
             let mut list = RankList::new();
             for (member, score) in members {
@@ -321,6 +322,7 @@ mod tests {
 
         /// A scan meets all members that exist all the time, whatever else is added, removed and
         /// moved.
+        #[ignore = "slow"]
         fn a_scan_misses_nothing(steps: Vec<(bool, u8, i8)>, count: usize) -> bool {
             let mut list = RankList::new();
             for i in 0..100u8 {

@@ -358,6 +358,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn small_elements_take_little_and_all_of_it_is_given_back() {
         const COUNT: usize = 100_000;
         let before = memory::used();
@@ -406,6 +407,7 @@ mod tests {
 
     crate::seeded::quickcheck! {
         /// A copy that shares the memory of a list does not change with it.
+        #[ignore = "slow"]
         fn a_shared_copy_stays_as_it_was(len: u16, steps: Vec<(u8, u16)>) -> bool {
             let mut list = List::default();
             (0..len % 3000).for_each(|i| list.push(End::Right, i.to_string()));

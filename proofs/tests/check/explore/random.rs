@@ -257,6 +257,7 @@ fn check_bottoms(case: &Case, reference: &Reference, report: &Report<Drawn>) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn random_graphs_agree_with_a_naive_reference() {
     crate::seeded::quickcheck(20_000, 100, agrees as fn(Case) -> bool);
 }

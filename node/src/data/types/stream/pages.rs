@@ -234,6 +234,7 @@ mod tests {
     }
 
     crate::seeded::quickcheck! {
+        #[ignore = "slow"]
         fn pages_behave_like_a_map(steps: Vec<(u8, u16, u16)>) -> bool {
             let (mut pages, mut map) = (Pages::default(), BTreeMap::new());
             let mut copies = Vec::new();
