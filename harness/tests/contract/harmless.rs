@@ -2,6 +2,8 @@
 
 use std::io;
 
+use slotproof::admin::manager::WayOn;
+
 use super::{At, has_key, move_slot, with_replica};
 use crate::support::{done, key_of, refused, says, slotproof, valkey};
 
@@ -16,6 +18,21 @@ fn an_open_question_blocks_no_run_and_its_answer_holds_only_for_its_plan() -> io
     let mut console = At("Do you want to proceed", Some(|| other("3").map(drop)));
     let error = move_slot(&mut console, 3, &third).unwrap_err().to_string();
     assert!(error.contains("has changed while the question was open"), "{error}");
+    Ok(())
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_move_whose_source_vanishes_before_the_first_slot_says_to_repeat_it() -> io::Result<()> {
+    let (mut cluster, [first, _, third, _]) = with_replica(&slotproof())?;
+    let vanish = || {
+        cluster.nodes[0].kill();
+        io::Result::Ok(())
+    };
+    let error = move_slot(&mut At("Do you want to proceed", Some(vanish)), 0, &third).unwrap_err();
+    let text = error.to_string();
+    assert!(text.starts_with(&first) && text.contains("\nNo slot was moved"), "{text}");
+    assert_eq!(WayOn::of(&error), Some(WayOn::Repeat), "{text}");
     Ok(())
 }
 

@@ -32,6 +32,11 @@ impl WayOn {
     }
 }
 
+/// Returns the error of a move that has failed before it has changed anything, and can be repeated.
+pub(crate) fn before_first_slot(error: &io::Error) -> io::Error {
+    WayOn::Repeat.after(&io::Error::new(error.kind(), format!("{error}\nNo slot was moved")))
+}
+
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)

@@ -7,7 +7,7 @@ use slotproof_model::{NodeId, Slot};
 
 use super::Run;
 use super::gate::Gate;
-use crate::admin::manager::{Console, Member, Survey, failed};
+use crate::admin::manager::{Console, Member, Survey, before_first_slot, failed};
 use crate::admin::reshard::Move;
 
 /// Claims the shards again if the run has released them, and renews the survey.
@@ -21,7 +21,9 @@ pub(super) fn resume(
     plan: &[Move],
     gate: &Gate,
 ) -> io::Result<()> {
-    let Some(now) = run.reclaim(console, || gate.look())? else { return Ok(()) };
+    let Some(now) = run.reclaim(console, || gate.look().map_err(|e| before_first_slot(&e)))? else {
+        return Ok(());
+    };
     if !still_holds(plan, survey, &now) {
         return Err(failed(
             "the cluster has changed while the question was open, so no slot was moved. Run this command again",
@@ -29,7 +31,7 @@ pub(super) fn resume(
     }
     // The gate waits for a node that has stopped answering, and needs its place in the old survey.
     if now.absent.iter().all(|it| survey.member(&it.id).is_none()) {
-        *survey = survey.again()?;
+        *survey = survey.again().map_err(|e| before_first_slot(&e))?;
     }
     Ok(())
 }

@@ -11,7 +11,7 @@ use slotproof_model::recipe::sighting::{Sightings, is_ahead_of_master};
 use super::run::Run;
 use crate::admin::manager::jobs::shown;
 use crate::admin::manager::{
-    AGREEMENT, Console, copies, counted, doubt, enter, failed, is_doubt, quote, sightings, within,
+    AGREEMENT, Console, WayOn, copies, counted, doubt, enter, failed, is_doubt, quote, sightings, within,
 };
 use crate::admin::observe::Reading;
 
@@ -69,7 +69,10 @@ pub(crate) fn change(
         ))),
         (Err(e), _) if losses.is_empty() => Err(e),
         (Err(e), None) if is_doubt(&e) => Err(doubt(format!("{e}{losses}"))),
-        (Err(e), _) => Err(io::Error::new(e.kind(), format!("{e}{losses}"))),
+        (Err(e), _) => {
+            let whole = io::Error::new(e.kind(), format!("{e}{losses}"));
+            Err(if let Some(way) = WayOn::of(&e) { way.after(&whole) } else { whole })
+        }
     }
 }
 

@@ -19,7 +19,7 @@ use crate::admin::manager::health::report;
 use crate::admin::manager::shell::quote;
 use crate::admin::manager::{
     Console, Health, MAX_LISTED_SLOTS, Member, MoveOptions, OpenSlot, Progress, Rebalance, Reshard, Survey,
-    accepted, counted, failed, is_doubt, jobs, ranges_text, set_of, wait_for_agreement,
+    accepted, before_first_slot, counted, failed, is_doubt, jobs, ranges_text, set_of, wait_for_agreement,
 };
 use crate::admin::observe::Reading;
 use crate::admin::planner::{self, Choice, MoveTerms, Strategy};
@@ -276,7 +276,7 @@ fn make(
 ) -> io::Result<String> {
     // The plan and the questions have taken time.
     answered::resume(console, run, survey, plan, &gate(survey, options))?;
-    jobs::none_under_way(survey)?;
+    jobs::none_under_way(survey).map_err(|e| before_first_slot(&e))?;
     let gate = gate(survey, options);
     let masters = BTreeSet::from_iter(plan.iter().flat_map(|it| [it.from, it.to]));
     let evicted = count_evictions(survey, &masters);
@@ -358,9 +358,11 @@ fn put_in_order(
         Some(absent) => {
             Err(failed(format!("*** Please fix your cluster problems before {what}: {}", absent.why)))
         }
-        None if !good => Err(failed(format!(
-            "*** Please fix your cluster problems before {what}: slotproof cluster fix {entry}"
-        ))),
+        None if !good => {
+            let advice =
+                survey.advice_without_slots().unwrap_or_else(|| format!("slotproof cluster fix {entry}"));
+            Err(failed(format!("*** Please fix your cluster problems before {what}: {advice}")))
+        }
         None => {
             doubts.extend(read_back(console, &survey, false)?);
             if doubts.is_empty() {
