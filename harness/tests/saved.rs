@@ -305,3 +305,14 @@ fn a_finding_has_its_command_with_real_addresses() -> io::Result<()> {
     }
     Ok(())
 }
+
+#[test]
+#[ignore = "slow"]
+fn a_command_has_a_placeholder_for_an_unknown_host() -> io::Result<()> {
+    let lone = format!("{} :7000@17000 myself,master - 0 0 0 connected\n", id(9));
+    let audit = audit_saved(&read(&(lone + "\n" + &view(0)))?)?.to_string();
+    let made_up = format!("{}:7000", &id(9).as_str()[..8]);
+    assert!(audit.contains(&format!("Run: slotproof cluster fix HOST-OF-{made_up}")), "{audit}");
+    assert!(!audit.contains(&format!(" {made_up}")), "{audit}");
+    Ok(())
+}

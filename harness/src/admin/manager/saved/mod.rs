@@ -178,7 +178,9 @@ impl SavedViews {
             Some((&view.nodes[at].address, view.me == *id))
         });
         let best = lines.min_by_key(|(address, is_own)| (address.ip.is_empty(), *is_own)).map(|it| it.0);
-        let host = best.map(|it| &*it.ip).filter(|ip| !ip.is_empty()).unwrap_or(&id.as_str()[..8]);
+        // Printed commands have this address, so an unknown host must not look like a real one.
+        let placeholder = format!("HOST-OF-{}", &id.as_str()[..8]);
+        let host = best.map(|it| &*it.ip).filter(|ip| !ip.is_empty()).unwrap_or(&placeholder);
         // A node that only speaks TLS has no plain port.
         Peer::unconnected(host, best.map_or(0, |it| if it.port == 0 { it.pport } else { it.port }), origin)
     }
