@@ -203,6 +203,7 @@ fn the_comparison_notices_each_change_of_an_entry() -> io::Result<()> {
         (Kind::SortedSet, "ZPOPMAX k"),
         (Kind::Stream, "XDEL k 2-1"),
         (Kind::Stream, "XACK k workers 1-1"),
+        (Kind::Stream, "XGROUP SETID k workers 0"),
     ];
     for (kind, of_value) in of_values {
         let entry = Entry::new("k".into(), kind, 3, true);

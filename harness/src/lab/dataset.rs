@@ -105,7 +105,7 @@ impl Entry {
             Kind::List => &["LRANGE KEY 0 -1"],
             Kind::Set | Kind::SetOfNumbers => &["SMEMBERS KEY"],
             Kind::SortedSet => &["ZRANGE KEY 0 -1 WITHSCORES"],
-            Kind::Stream => &["XRANGE KEY - +", &pending],
+            Kind::Stream => &["XRANGE KEY - +", &pending, "XINFO GROUPS KEY"],
         };
         ["PEXPIRETIME KEY"].iter().chain(lines).map(|line| self.request(line)).collect()
     }
@@ -127,7 +127,11 @@ impl Entry {
             Kind::SortedSet => found.iter_mut().for_each(|member_and_score| member_and_score.reverse()),
             _ => {}
         }
-        let has_group = rest.first().is_some_and(|it| strings(it) == self.request("1-1 1-1 first 1"));
+        // The servers count `entries-read` and `lag` in different ways, so only strings are compared.
+        let delivered = self.request("last-delivered-id 1-1");
+        let has_group = matches!(rest, [pending, groups]
+            if strings(pending) == self.request("1-1 1-1 first 1")
+                && strings(groups).windows(2).any(|field| field == delivered));
         if found != wanted || self.kind == Kind::Stream && !has_group {
             return Some(Difference::Value);
         }
