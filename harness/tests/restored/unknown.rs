@@ -187,6 +187,7 @@ fn a_replica_of_redis_8_confirms_nothing_after_an_unknown_write_until_it_starts_
 
 /// A node that stands still at the address in nodes.conf may have the name in that file.
 #[test]
+#[ignore = "long: 12 s"]
 fn a_copy_of_a_node_that_stands_still_does_not_start() -> io::Result<()> {
     let mut cluster = created_with(&[], &vec![slotproof(); 3])?;
     let second = cluster.add(&slotproof())?;
@@ -196,5 +197,31 @@ fn a_copy_of_a_node_that_stands_still_does_not_start() -> io::Result<()> {
     copy(&cluster.nodes[0].dir, &cluster.nodes[second].dir)?;
     let refusal = cluster.nodes[second].restart().expect_err("it does not start").to_string();
     assert!(refusal.contains("accepts connections and does not answer"), "{refusal}");
+    Ok(())
+}
+
+/// The first master waits for its paused replica, so its bus stays as silent as during any start.
+#[test]
+#[ignore = "slow"]
+fn a_starting_node_at_the_former_address_stops_only_its_own_copy() -> io::Result<()> {
+    let mut cluster = created_with(&["--cluster-node-timeout", "600000"], &vec![slotproof(); 6])?;
+    let (replica, spare) = (replica_of_first(&cluster)?, cluster.add(&slotproof())?);
+    cluster.nodes[spare].kill();
+    cluster.nodes[..2].iter().try_for_each(|node| node.ask("CLUSTER SAVECONFIG").map(drop))?;
+    cluster.nodes[replica].pause()?;
+    cluster.nodes[..2].iter_mut().for_each(Node::kill);
+    let (first, second) = (cluster.nodes[0].dir.clone(), cluster.nodes[1].dir.clone());
+    copy(&first, &cluster.nodes[spare].dir)?;
+    cluster.nodes[0].restart()?;
+    stays_out(&cluster, "replica-silent")?;
+    let refusal = cluster.nodes[spare].restart().expect_err("a copy does not start").to_string();
+    assert!(refusal.contains("Two nodes with one name"), "{refusal}");
+
+    // The first two nodes swap their addresses.
+    cluster.nodes[0].kill();
+    (cluster.nodes[0].dir, cluster.nodes[1].dir) = (second, first);
+    cluster.nodes[1].restart()?;
+    cluster.nodes[0].restart()?;
+    assert!(field(&cluster.nodes[1], "cluster_starts_as")?.is_some());
     Ok(())
 }

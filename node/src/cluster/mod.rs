@@ -167,8 +167,16 @@ impl Cluster {
             if let Some(address) = conf::former_address(&loaded.saved, announced) {
                 let dialer = Dialer::for_cluster(&server.control.config, &server.control.tls);
                 let asks_peers = server.control.config.yes(key::CLUSTER_START_ASKS_PEERS);
-                admission::copied::refuse_second_node(&loaded.saved, address, &path, asks_peers, &dialer)
-                    .map_err(StartError)?;
+                let login = crate::net::Login::new(&server.control.config);
+                admission::copied::refuse_second_node(
+                    &loaded.saved,
+                    address,
+                    &path,
+                    asks_peers,
+                    &dialer,
+                    login.as_ref(),
+                )
+                .map_err(StartError)?;
             }
             file.keep(&bytes).map_err(busy)?;
         }

@@ -400,6 +400,10 @@ fn cpu_section(_: &Call<'_>, out: &mut String) {
 
 fn cluster_section(call: &Call<'_>, out: &mut String) {
     lines!(out, "cluster_enabled": u8::from(call.control.cluster_enabled()));
+    // Until the node joins, neither its bus nor CLUSTER MYID is certain to tell its name.
+    if let Some(name) = call.control.cluster.iter().filter(|it| !it.has_joined()).find_map(|it| it.name()) {
+        lines!(out, "cluster_starts_as": name.as_str());
+    }
     for (name, value) in call.control.cluster.iter().flat_map(|cluster| cluster.info(call.control)) {
         let _ = write!(out, "{name}:{value}\r\n");
     }

@@ -210,6 +210,14 @@ impl Client {
 
 /// A time limit ends in the error `WouldBlock`, as that of a socket does.
 impl Client<&mut BlockingConnection> {
+    /// Like [`Client::ask`]. The request and the reply each have the time `limit`.
+    pub(crate) fn ask_within(&mut self, words: &[&[u8]], max: usize, limit: Duration) -> io::Result<Vec<u8>> {
+        let mut bytes = Vec::new();
+        write_request(&mut bytes, words.iter());
+        self.write_within(&bytes, limit)?;
+        self.read_within(limit, |bytes| reply(bytes, max))
+    }
+
     /// Sends all these bytes. Each piece of 64 KiB has to leave within `limit`.
     pub(crate) fn write_within(&mut self, bytes: &[u8], limit: Duration) -> io::Result<()> {
         for mut piece in bytes.chunks(PIECE) {
