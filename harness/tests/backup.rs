@@ -1,6 +1,7 @@
 //! Tests of `cluster backup` and `cluster restore`.
 
 mod copies;
+mod directories;
 mod plain;
 
 use std::path::{Path, PathBuf};

@@ -29,7 +29,7 @@ pub(super) struct Restore {
     #[command(flatten)]
     backup: Backup,
     /// Restore a backup of redis-cli although a file has keys of slots that its master did not own. These
-    /// keys are left out.
+    /// keys are left out. Copies of data files need it only if no other file can have them.
     #[arg(long)]
     skip_misplaced: bool,
     /// Restore only these slots, such as those of a lost shard: 0-5460. The other slots go on serving.

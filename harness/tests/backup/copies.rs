@@ -185,7 +185,7 @@ fn a_dump_counts_if_the_server_had_stopped_appending() -> io::Result<()> {
 }
 
 /// Returns an append-only file with the requests that commas separate.
-fn log(requests: &str) -> Vec<u8> {
+pub(super) fn log(requests: &str) -> Vec<u8> {
     let request = |line: &str| {
         let words = String::from_iter(line.split(' ').map(|word| format!("${}\r\n{word}\r\n", word.len())));
         format!("*{}\r\n{words}", line.split(' ').count())

@@ -10,6 +10,7 @@ use slotproof_node::rdb::crc64;
 
 use super::file::{self, Entry, Seal, Summary, Visit};
 use super::manifest::{self, Shard, at};
+use super::owners::Owners;
 use super::progress::Meter;
 use super::{RestoreOptions, folders, load, memory, plain};
 use crate::admin::manager::{Console, bytes, counted, failed, ranges_text, set_of};
@@ -83,12 +84,13 @@ impl<'d> Contents<'d> {
         let (directory, listed) = (manifest::directory_of(path), manifest::read(path, &slots)?);
         let is_plain = listed.is_none();
         let (mut identity, mut warnings) = (0, Vec::new());
-        let shards = match listed {
-            Some(shards) => shards,
+        let (shards, owners) = match listed {
+            Some(shards) => (shards, Owners::default()),
             None => {
                 let servers = folders::find(path, options.appendonly, &mut warnings)?;
-                let shards = servers.iter().map(|it| load::shard(console, directory, it, &mut warnings));
-                shards.collect::<io::Result<_>>()?
+                let owners = Owners::of(&servers);
+                let load = |(server, kept)| load::shard(console, directory, server, kept, &mut warnings);
+                (servers.iter().zip(owners.kept_ranges()).map(load).collect::<io::Result<_>>()?, owners)
             }
         };
         // What was left out may explain a refusal below.
@@ -110,6 +112,7 @@ impl<'d> Contents<'d> {
         let mut meter = Meter::start(console, "Reading the keys", manifest::size(&shards));
         // The slots of which a file has keys, and those of which several have.
         let (mut used, mut shared) = (set_of([]), set_of([]));
+        let mut misplaced = Vec::new();
         for (shard, seal) in shards.iter().zip(seals) {
             let mut own = set_of([]);
             let summary = file::read(directory, shard, &slots, &mut meter, &mut |database, batch| {
@@ -128,9 +131,10 @@ impl<'d> Contents<'d> {
                     .push(format!("{} has no checksum, so a changed value would go unnoticed", shard.file));
             }
             own.iter().filter(|slot| !used.insert(*slot)).for_each(|slot| _ = shared.insert(slot));
-            has_its_keys(shard, &summary, options.skip_misplaced)
+            has_its_keys(shard, &summary, options.skip_misplaced || is_plain)
                 .map_err(|why| at(&directory.join(&shard.file), why))?;
             warnings.extend(omissions(shard, &summary));
+            misplaced.push(summary.misplaced_slots);
             for text in summary.libraries {
                 let name = library_name(&text);
                 if *libraries.entry(name.clone()).or_insert_with(|| text.clone()) != text {
@@ -142,7 +146,7 @@ impl<'d> Contents<'d> {
             }
         }
         if let Some(slot) = shared.iter().next() {
-            plain::require_distinct_keys(console, directory, &shards, &shared)?;
+            plain::require_distinct_keys(console, directory, &shards, &shared, &owners.open)?;
             warnings.push(format!(
                 "Several files have keys of {}, such as {slot}. If slots have moved during the backup, it may lack \
                  keys or have old ones",
@@ -150,7 +154,18 @@ impl<'d> Contents<'d> {
             ));
         }
         if is_plain {
-            warnings.push(completeness(&shards, &slots, &used, is_whole)?);
+            for (position, left_out) in misplaced.into_iter().enumerate().filter(|_| !options.skip_misplaced)
+            {
+                let emptied =
+                    left_out.into_iter().filter(|slot| slots.contains(*slot) && !used.contains(*slot));
+                warnings.extend(owners.judge_emptied(position, &Vec::from_iter(emptied))?);
+            }
+            if let Some(slot) = owners.open.iter().find(|slot| slots.contains(**slot)) {
+                warnings.push(format!(
+                    "Slot {slot} was being moved, so the files may lack its keys or have old ones"
+                ));
+            }
+            warnings.extend(completeness(&shards, &owners, &slots, &used, is_whole)?);
         }
         warnings.iter().for_each(|text| console.warn(format_args!("{text}.")));
         Ok(Self { directory, shards, slots, identity, needs, libraries })
@@ -179,28 +194,45 @@ fn fits_into_memory(entry: &Entry, max_value: usize, max_request: usize) -> io::
     )))
 }
 
-/// Returns the warning about dumps without a manifest. They have keys in the slots `used`.
+/// Returns the warning about files without a manifest, if they need one. They have keys in the
+/// slots `used`.
 ///
 /// # Errors
 /// If a file seems to be missing, unless the operator has named the slots.
-fn completeness(shards: &[Shard], wanted: &SlotSet, used: &SlotSet, is_whole: bool) -> io::Result<String> {
-    let files = counted(shards.len(), "file");
-    let gap = plain::find_gap(wanted, used)
-        .map(|(first, last)| format!("no file has a key of the slots {first}-{last}"));
+fn completeness(
+    shards: &[Shard],
+    owners: &Owners,
+    wanted: &SlotSet,
+    used: &SlotSet,
+    is_whole: bool,
+) -> io::Result<Option<String>> {
+    let (files, named) = (counted(shards.len(), "file"), owners.gap(wanted, used));
+    let is_covered = named.is_none() && owners.cover(wanted);
+    // The keys count even if each master is there, because it may have saved before it had its
+    // slots.
+    let gap = named.or_else(|| {
+        plain::find_gap(wanted, used)
+            .map(|(first, last)| format!("no file has a key of the slots {first}-{last}"))
+    });
     match gap {
+        Some(gap) if is_whole && is_covered => Err(failed(format!(
+            "{gap}, so their master seems to have saved before it had their keys. Add a later dump. If these slots \
+             were empty, add --ranges 0-16383"
+        ))),
         Some(gap) if is_whole => Err(failed(format!(
             "{gap}, so the dump of a master seems to be missing. Add it, or name the slots to restore with --ranges. \
              If no dump is missing, add --ranges 0-16383"
         ))),
-        Some(gap) => Ok(format!("There is no manifest, and {gap}")),
-        None if used.is_empty() && !is_whole => {
+        _ if used.is_empty() && !is_whole => {
             Err(failed(format!("no file has a key of {}", ranges_text(wanted))))
         }
-        None => Ok(format!(
+        Some(gap) => Ok(Some(format!("There is no manifest, and {gap}"))),
+        None if is_covered => Ok(None),
+        None => Ok(Some(format!(
             "The backup has {files} and no manifest, so it is not known to be whole. It has keys in {} of {} slots",
             used.len(),
             wanted.len()
-        )),
+        ))),
     }
 }
 

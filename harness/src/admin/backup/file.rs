@@ -1,11 +1,12 @@
 //! Reads the RDB file of a shard, one batch of keys at a time.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Read, Seek};
 use std::path::Path;
 
 use flate2::read::MultiGzDecoder;
-use slotproof_model::{SlotSet, key_slot};
+use slotproof_model::{Slot, SlotSet, key_slot};
 use slotproof_node::data::{EncodingLimits, StreamPart, Value, ValueRef};
 use slotproof_node::rdb::{Item, RdbReader, crc64};
 
@@ -45,7 +46,7 @@ impl Source {
         file.and_then(Self::of_file).map_err(|e| at(path, e))
     }
 
-    fn of_file(mut file: File) -> io::Result<Self> {
+    pub(super) fn of_file(mut file: File) -> io::Result<Self> {
         let mut magic = [0; 2];
         file.rewind()?;
         let is_gzip = file.read_exact(&mut magic).is_ok() && magic == GZIP_MAGIC;
@@ -150,6 +151,7 @@ pub(super) struct Summary {
     /// The number of keys in the slots of the shard, and in other slots.
     pub(super) keys: u64,
     pub(super) misplaced: u64,
+    pub(super) misplaced_slots: BTreeSet<Slot>,
     pub(super) libraries: Vec<Vec<u8>>,
     pub(super) idempotent_streams: u64,
     /// The number of bytes after its end, which a server ignores.
@@ -217,6 +219,24 @@ fn count_rest(path: &Path, mut rest: impl Read) -> io::Result<u64> {
     Err(at(path, why))
 }
 
+/// Visits the names and expiries of all keys of an RDB file, and returns the bytes that were read
+/// beyond its end. Returns `None` if the file can't be read.
+pub(super) fn visit_keys(file: &mut Source, visit: &mut impl FnMut(&[u8], Option<i64>)) -> Option<Vec<u8>> {
+    let mut reader = RdbReader::new(EncodingLimits::default(), true).with_max_value(memory::max_value());
+    let mut piece = vec![0; PIECE];
+    loop {
+        match reader.read_item().ok()? {
+            Some(Item::Key { key, expiry, .. }) => visit(&key, expiry),
+            Some(Item::End) => return Some(reader.rest().to_vec()),
+            Some(_) => {}
+            None => {
+                let len = file.read(&mut piece).ok().filter(|len| *len > 0)?;
+                reader.feed(&piece[..len]);
+            }
+        }
+    }
+}
+
 /// Visits the keys that are in the slots of a shard, as far as these are `wanted`. The error has the kind
 /// `InvalidData` if the node's reader refuses an entry.
 pub(super) fn read(
@@ -256,7 +276,10 @@ pub(super) fn read(
                 continue;
             }
             Some(Item::Slice) => continue,
-            Some(Item::Key { key, .. }) if !slots.contains(key_slot(&key)) => summary.misplaced += 1,
+            Some(Item::Key { key, .. }) if !slots.contains(key_slot(&key)) => {
+                summary.misplaced += 1;
+                summary.misplaced_slots.insert(key_slot(&key));
+            }
             Some(Item::Key { key, .. }) if !wanted.contains(key_slot(&key)) => summary.keys += 1,
             Some(Item::Key { db, key, value, expiry, .. }) => {
                 let entry = Entry::new(key, value, expiry, reader.offset() - start);

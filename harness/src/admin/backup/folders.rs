@@ -7,13 +7,14 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use slotproof_model::migration::JobName;
-use slotproof_model::{NodeId, nodes_conf};
 use slotproof_node::persistence::aof::Manifest;
 
 use super::file::Source;
-use super::kinds::{Kind, name_of, or_gzipped};
+use super::kinds::{Kind, digits, name_of, or_gzipped};
 use super::manifest::at;
-use super::newer::is_dump_newer;
+use super::newer::{Newer, newer};
+use super::owners::Conf;
+use super::spare;
 use crate::admin::manager::counted;
 use crate::admin::manager::limits::MAX_NODES;
 use crate::input::{MAX_ENTRIES, all_files_below};
@@ -34,13 +35,6 @@ pub(super) enum Data {
     Log { parts: Vec<PathBuf>, has_base: bool },
 }
 
-/// A nodes.conf.
-pub(super) struct Conf {
-    pub(super) text: Vec<u8>,
-    id: NodeId,
-    master: Option<NodeId>,
-}
-
 /// Returns the servers whose files are at this path or below it. `appendonly` is their directive, if it is known.
 pub(super) fn find(
     path: &Path,
@@ -50,7 +44,8 @@ pub(super) fn find(
     if !path.is_dir() {
         return Ok(vec![of_file(path, warnings)?]);
     }
-    let files = files_in_use(path, warnings)?;
+    let mut files = files_in_use(path, warnings)?;
+    spare::leave_out(path, &mut files, warnings)?;
     let mut servers = if appendonly == Some(false) { Vec::new() } else { logs(&files)? };
     if appendonly != Some(true) {
         servers.extend(snapshots(&files));
@@ -61,9 +56,16 @@ pub(super) fn find(
             format!("it has the files of more than {MAX_NODES} servers, which is the limit"),
         ));
     }
-    choose_forms(&mut servers, warnings);
+    let undecided = choose_forms(&mut servers, warnings);
     add_confs(&mut servers, &files);
     leave_replicas_out(&mut servers, warnings);
+    if let Some(server) = servers.iter().find(|it| undecided.contains(&it.path)) {
+        return Err(at(
+            &server.path,
+            "these append-only files and the dump beside them each seem to have writes that the other lacks. Give \
+             the server's own setting: --appendonly yes restores these files, and --appendonly no the dump",
+        ));
+    }
     let lacking = match appendonly {
         _ if !servers.is_empty() => return Ok(servers),
         Some(true) => "no append-only file",
@@ -190,43 +192,50 @@ fn snapshots(files: &[(PathBuf, Kind)]) -> Vec<Server> {
 }
 
 /// Leaves one of the two forms to each server that has both a snapshot and append-only files.
-fn choose_forms(servers: &mut Vec<Server>, warnings: &mut Vec<String>) {
+/// Returns the append-only files that stay although nothing has decided for them.
+fn choose_forms(servers: &mut Vec<Server>, warnings: &mut Vec<String>) -> BTreeSet<PathBuf> {
     let (logs, dumps): (Vec<&Server>, Vec<&Server>) = servers.iter().partition(|it| it.is_log());
     let paths = Vec::from_iter(dumps.iter().map(|it| it.path.as_path()));
-    let (mut older_dumps, mut older_logs) = (BTreeSet::new(), BTreeSet::new());
+    let (mut unused, mut undecided) = (BTreeMap::<Newer, Vec<PathBuf>>::new(), BTreeSet::new());
     for (log, dump) in logs.iter().zip(partners(&logs, &paths)) {
-        match (&log.data, dump) {
-            (Data::Log { parts, .. }, Some(dump)) if is_dump_newer(dump, parts) => {
-                older_logs.insert(log.path.clone())
-            }
-            (_, Some(dump)) => older_dumps.insert(dump.to_owned()),
-            (_, None) => continue,
-        };
-    }
-    for (unused, why, other) in [
-        (&older_dumps, "a server with appendonly yes loads the append-only files beside it", "no"),
-        (&older_logs, "the dump beside it was saved after the last write of these append-only files", "yes"),
-    ] {
-        if let Some(first) = unused.first() {
-            let more = match unused.len() - 1 {
-                0 => String::new(),
-                others => format!(", like that of {}", counted(others, "other server")),
-            };
-            warnings.push(format!(
-                "{} is left out{more}: {why}. To restore it instead, add --appendonly {other}",
-                first.display()
-            ));
+        let (Data::Log { parts, has_base }, Some(dump)) = (&log.data, dump) else { continue };
+        let newer = newer(dump, parts, *has_base);
+        if newer == Newer::Undecided {
+            undecided.insert(log.path.clone());
         }
+        let older = if matches!(newer, Newer::Log | Newer::Undecided) { dump } else { &log.path };
+        unused.entry(newer).or_default().push(older.into());
     }
-    servers.retain(|it| !older_dumps.contains(&it.path) && !older_logs.contains(&it.path));
+    for (newer, older) in &unused {
+        servers.retain(|it| !older.contains(&it.path));
+        let (why, other) = match newer {
+            Newer::Log => ("a server with appendonly yes loads the append-only files beside it", "no"),
+            Newer::DumpByTime => {
+                ("the dump beside it was saved after the last write of these append-only files", "yes")
+            }
+            Newer::DumpByKeys => (
+                "the dump beside it has each key of these append-only files, and keys that they never name",
+                "yes",
+            ),
+            Newer::Undecided => continue,
+        };
+        let more = match older.len() - 1 {
+            0 => String::new(),
+            others => format!(", like that of {}", counted(others, "other server")),
+        };
+        warnings.push(format!(
+            "{} is left out{more}: {why}. To restore it instead, add --appendonly {other}",
+            older[0].display()
+        ));
+    }
+    undecided
 }
 
 fn add_confs(servers: &mut [Server], files: &[(PathBuf, Kind)]) {
-    let is_conf =
-        |path: &&Path| name_of(path).ends_with(".conf") && path.is_file() && Conf::read(path).is_some();
-    let confs = Vec::from_iter(files.iter().map(|(path, _)| path.as_path()).filter(is_conf));
+    let confs =
+        Vec::from_iter(files.iter().map(|(path, _)| path.as_path()).filter(|it| read_conf(it).is_some()));
     let found = partners(&Vec::from_iter(&*servers), &confs);
-    servers.iter_mut().zip(found).for_each(|(server, path)| server.conf = path.and_then(Conf::read));
+    servers.iter_mut().zip(found).for_each(|(server, path)| server.conf = path.and_then(read_conf));
 }
 
 /// Returns for each server the one of these files that is its own. Servers that share a directory have
@@ -248,10 +257,6 @@ fn partners<'f>(servers: &[&Server], files: &[&'f Path]) -> Vec<Option<&'f Path>
     let (found, mut claims) = (Vec::from_iter(servers.iter().map(partner)), BTreeMap::new());
     found.iter().flatten().for_each(|file| *claims.entry(*file).or_insert(0) += 1);
     found.into_iter().map(|file| file.filter(|file| claims[file] == 1)).collect()
-}
-
-fn digits(path: &Path) -> Option<String> {
-    Some(String::from_iter(name_of(path).chars().filter(char::is_ascii_digit))).filter(|it| !it.is_empty())
 }
 
 /// Removes each replica whose master is there too. After a start it would copy that master.
@@ -295,12 +300,10 @@ impl Server {
     }
 }
 
-impl Conf {
-    fn read(path: &Path) -> Option<Self> {
-        let text = read_small(path).ok()?;
-        let saved = nodes_conf::parse(&text).ok()??.saved;
-        Some(Self { text, id: saved.me, master: saved.nodes.iter().find(|it| it.id == saved.me)?.master })
-    }
+/// Reads a file if it is a nodes.conf.
+pub(super) fn read_conf(path: &Path) -> Option<Conf> {
+    let is_conf = name_of(path).ends_with(".conf") && path.is_file();
+    Conf::parse(is_conf.then(|| read_small(path))?.ok()?)
 }
 
 fn read_small(path: &Path) -> io::Result<Vec<u8>> {

@@ -59,6 +59,11 @@ pub(super) fn name_of(path: &Path) -> String {
     path.file_name().unwrap_or_default().to_string_lossy().trim_end_matches(".gz").into()
 }
 
+/// Returns the digits in the name of a file, if it has any.
+pub(super) fn digits(path: &Path) -> Option<String> {
+    Some(String::from_iter(name_of(path).chars().filter(char::is_ascii_digit))).filter(|it| !it.is_empty())
+}
+
 /// Returns the path of a file, or that of its gzipped form if only this exists.
 pub(super) fn or_gzipped(path: PathBuf) -> PathBuf {
     let mut gzipped = path.clone().into_os_string();

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use slotproof_model::{SLOTS, nodes_conf};
+use slotproof_model::nodes_conf;
 use slotproof_node::offline::{Files, write_dump};
 use tempfile::TempDir;
 
@@ -16,11 +16,12 @@ use super::memory;
 use super::progress::Meter;
 use crate::admin::manager::Console;
 
-/// Returns the data of a server as a shard with all slots. Its name starts from `directory`.
+/// Returns the data of a server as a shard with these slots. Its name starts from `directory`.
 pub(super) fn shard(
     console: &mut dyn Console,
     directory: &Path,
     server: &Server,
+    slots: Vec<(u16, u16)>,
     warnings: &mut Vec<String>,
 ) -> io::Result<Shard> {
     let path = &server.path;
@@ -36,7 +37,7 @@ pub(super) fn shard(
         file: name.into(),
         node: String::new(),
         address: String::new(),
-        slots: vec![(0, SLOTS - 1)],
+        slots,
         bytes: about.map_err(|e| at(path, e))?.len(),
         crc64: None,
         keys: None,
@@ -53,10 +54,7 @@ fn load(
 ) -> io::Result<Loaded> {
     let mut inputs = Inputs::default();
     let files = match &server.data {
-        Data::Log { parts, has_base } => Files::AppendOnly {
-            parts: parts.iter().map(|part| inputs.add(part)).collect::<io::Result<_>>()?,
-            has_base: *has_base,
-        },
+        Data::Log { parts, has_base } => inputs.add_log(parts, *has_base)?,
         Data::Snapshot { journals } => Files::Snapshot {
             dump: server.path.symlink_metadata().is_ok().then(|| inputs.add(&server.path)).transpose()?,
             journals: journals
@@ -80,6 +78,13 @@ fn load(
     Ok(Loaded { dump, source_bytes: inputs.bytes })
 }
 
+/// Returns a temporary dump of all data in append-only files, if a server can load them.
+pub(super) fn dump_of_log(parts: &[PathBuf], has_base: bool) -> Option<File> {
+    let (mut inputs, mut dump) = (Inputs::default(), tempfile::tempfile().ok()?);
+    let files = inputs.add_log(parts, has_base).ok()?;
+    write_dump(&files, &[], memory::max_loaded(), &mut dump, &mut |_| ()).ok().map(|_| dump)
+}
+
 /// The files that the loader gets.
 #[derive(Default)]
 struct Inputs {
@@ -88,6 +93,11 @@ struct Inputs {
 }
 
 impl Inputs {
+    fn add_log(&mut self, parts: &[PathBuf], has_base: bool) -> io::Result<Files> {
+        let parts = parts.iter().map(|part| self.add(part)).collect::<io::Result<_>>()?;
+        Ok(Files::AppendOnly { parts, has_base })
+    }
+
     /// Returns the path of a file, or that of a temporary copy if it is compressed.
     fn add(&mut self, path: &Path) -> io::Result<PathBuf> {
         let mut source = Source::open(path).map_err(|e| at(path, e))?;

@@ -13,10 +13,12 @@ mod load;
 mod manifest;
 mod memory;
 mod newer;
+mod owners;
 mod plain;
 mod progress;
 mod restore;
 mod save;
+mod spare;
 mod target;
 mod write;
 

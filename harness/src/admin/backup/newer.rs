@@ -7,28 +7,71 @@ use std::hash::{BuildHasher, RandomState};
 use std::io::Read;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::time::{SystemTime, UNIX_EPOCH};
 
-use slotproof_node::data::EncodingLimits;
 use slotproof_node::persistence::aof::AofReader;
-use slotproof_node::rdb::{Item, RdbReader};
 
-use super::file::{PIECE, Source};
+use super::file::{PIECE, Source, visit_keys};
 use super::kinds::created_unix;
-use super::memory;
+use super::{load, memory};
 
 /// The greatest number of a dump's keys that are looked for.
 const MAX_KEYS: usize = 1_000_000;
 /// Archives and file systems round a time stamp by up to this number of seconds.
 const ROUNDING: i64 = 2;
 
-/// Whether a dump is known to have all writes of these append-only files.
-pub(super) fn is_dump_newer(dump: &Path, parts: &[PathBuf]) -> bool {
-    let Some(saved) = created_unix(dump) else { return false };
+/// Which of the two forms of a server's data counts.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Newer {
+    /// The append-only files, which a server prefers.
+    Log,
+    /// The dump, which was saved after their last change.
+    DumpByTime,
+    /// The dump, which has all of their keys and further ones.
+    DumpByKeys,
+    /// Each seems to have writes that the other lacks.
+    Undecided,
+}
+
+/// Compares a dump with the append-only files of its server.
+pub(super) fn newer(dump: &Path, parts: &[PathBuf], has_base: bool) -> Newer {
     let changed = |path: &Path| Some(path.metadata().ok()?.mtime());
+    let stamps = || parts.iter().filter_map(|part| changed(part));
+    let (Some(saved), Some(stamp), Some(first), Some(last)) =
+        (created_unix(dump), changed(dump), stamps().min(), stamps().max())
+    else {
+        return Newer::Log;
+    };
     // A dump that seems older than its content shows that the copy has set the time stamps back.
-    let has_true_times = changed(dump).is_some_and(|at| at.saturating_add(ROUNDING) >= saved);
-    let is_earlier = |part: &PathBuf| changed(part).is_some_and(|at| at.saturating_add(ROUNDING) < saved);
-    has_true_times && parts.iter().all(is_earlier) || has_unlogged_key(dump, saved, parts) == Some(true)
+    let has_true_times = stamp.saturating_add(ROUNDING) >= saved;
+    if has_true_times && last.saturating_add(ROUNDING) < saved {
+        return Newer::DumpByTime;
+    }
+    // A time stamp in the future shows nothing.
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs() as i64;
+    let seems_later = stamp.saturating_add(ROUNDING) < last && last <= now + ROUNDING;
+    // A slow copy can look like that too, but it gives no part a time stamp before the save.
+    let is_later = seems_later && has_true_times && first < saved;
+    if is_later || has_unlogged_key(dump, saved, parts) != Some(true) {
+        Newer::Log
+    } else if !seems_later && has_all_keys(dump, parts, has_base, saved) == Some(true) {
+        Newer::DumpByKeys
+    } else {
+        Newer::Undecided
+    }
+}
+
+/// Whether the dump has each key that a server loads from these files, unless that had expired by
+/// then.
+fn has_all_keys(dump: &Path, parts: &[PathBuf], has_base: bool, saved: i64) -> Option<bool> {
+    let (mut keys, hasher) = (HashSet::new(), RandomState::new());
+    visit_keys(&mut Source::of_file(load::dump_of_log(parts, has_base)?).ok()?, &mut |key, expiry| {
+        if expiry.is_none_or(|at_ms| at_ms / 1000 > saved) {
+            keys.insert(hasher.hash_one(key));
+        }
+    })?;
+    visit_keys(&mut Source::open(dump).ok()?, &mut |key, _| _ = keys.remove(&hasher.hash_one(key)))?;
+    Some(keys.is_empty())
 }
 
 /// Whether the dump follows the base, and has a key that neither the base nor a later write names.
@@ -36,14 +79,14 @@ fn has_unlogged_key(dump: &Path, saved: i64, parts: &[PathBuf]) -> Option<bool> 
     let (base, later) = parts.split_first()?;
     let rewritten = created_unix(base).filter(|at| *at <= saved)?;
     let (mut keys, hasher) = (HashSet::new(), RandomState::new());
-    visit_keys(&mut Source::open(dump).ok()?, &mut |key| {
+    visit_keys(&mut Source::open(dump).ok()?, &mut |key, _| {
         if keys.len() < MAX_KEYS {
             keys.insert(hasher.hash_one(key));
         }
     })?;
     let mut strike = |word: &[u8]| _ = keys.remove(&hasher.hash_one(word));
     let (mut file, mut has_keys) = (Source::open(base).ok()?, false);
-    let rest = visit_keys(&mut file, &mut |key| {
+    let rest = visit_keys(&mut file, &mut |key, _| {
         has_keys = true;
         strike(key);
     })?;
@@ -54,23 +97,6 @@ fn has_unlogged_key(dump: &Path, saved: i64, parts: &[PathBuf]) -> Option<bool> 
     visit_words(&mut rest.chain(file), &mut strike)?;
     later.iter().try_for_each(|part| visit_words(&mut Source::open(part).ok()?, &mut strike))?;
     Some(!keys.is_empty())
-}
-
-/// Visits the keys of an RDB file, and returns the bytes that were read beyond its end.
-fn visit_keys(file: &mut Source, visit: &mut dyn FnMut(&[u8])) -> Option<Vec<u8>> {
-    let mut reader = RdbReader::new(EncodingLimits::default(), true).with_max_value(memory::max_value());
-    let mut piece = vec![0; PIECE];
-    loop {
-        match reader.read_item().ok()? {
-            Some(Item::Key { key, .. }) => visit(&key),
-            Some(Item::End) => return Some(reader.rest().to_vec()),
-            Some(_) => {}
-            None => {
-                let len = file.read(&mut piece).ok().filter(|len| *len > 0)?;
-                reader.feed(&piece[..len]);
-            }
-        }
-    }
 }
 
 /// Visits the words of all requests. Returns `None` if they may have written other keys, as a script can.

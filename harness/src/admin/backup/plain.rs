@@ -1,9 +1,9 @@
 //! Dumps without a manifest: copies of the `dump.rdb` of each master, or of a single server.
 //!
-//! Nothing says which slots such a file should have. So its keys have to show whether a file is there
-//! twice, or one is missing.
+//! Without a nodes.conf, nothing says which slots such a file should have. So its keys have to show
+//! whether a file is there twice, or one is missing.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::hash::{BuildHasher, RandomState};
 use std::io;
 use std::path::Path;
@@ -21,12 +21,14 @@ const MAX_COMPARED: usize = 10_000_000;
 /// A range of slots without keys stands for a missing file if chance explains it less often than this.
 const CHANCE: f64 = 1e-6;
 
-/// Fails if two files have one key. Only the keys of these slots can be such.
+/// Fails if two files have one key. Only the keys of these slots can be such. The slots `open` were
+/// moving.
 pub(super) fn require_distinct_keys(
     console: &mut dyn Console,
     directory: &Path,
     shards: &[Shard],
     shared: &SlotSet,
+    open: &BTreeSet<Slot>,
 ) -> io::Result<()> {
     let mut meter = Meter::start(console, "Looking for keys that are in two files", manifest::size(shards));
     let (mut holders, hasher) = (HashMap::new(), RandomState::new());
@@ -35,8 +37,15 @@ pub(super) fn require_distinct_keys(
             for entry in batch {
                 let first = *holders.entry(hasher.hash_one((database, &entry.key))).or_insert(position);
                 if first != position {
+                    let advice = match open.contains(&Slot::new(entry.slot as u16)) {
+                        true => {
+                            "Its slot was being moved. Name each file in a run of its own with --ranges and \
+                                 --keep-existing, the newer one first"
+                        }
+                        false => "Keep one dump of each shard, and none of its replicas",
+                    };
                     return Err(failed(format!(
-                        "{} and {} both have the key {}. Keep one dump of each shard, and none of its replicas",
+                        "{} and {} both have the key {}. {advice}",
                         shards[first].file,
                         shard.file,
                         key_name(&entry.key)

@@ -29,7 +29,8 @@ const STALL_TIME: Duration = Duration::from_secs(300);
 #[non_exhaustive]
 pub struct RestoreOptions {
     /// Whether a backup of `redis-cli` is restored although a file has keys of slots that its master did
-    /// not own. These keys are left out.
+    /// not own. These keys are left out. Copies of data files need it only if no other file can
+    /// have them.
     pub skip_misplaced: bool,
     /// The slots to restore, such as those of a lost shard. Other slots may have keys and clients.
     pub slots: Option<Vec<u16>>,
