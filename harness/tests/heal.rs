@@ -446,6 +446,12 @@ macro_rules! on_valkey {
 on_valkey!(reused_address, masters_without_conf, overrated_epoch);
 
 #[test]
+#[ignore = "long: 5 s, needs Redis 8.8"]
+fn a_replica_of_redis_that_has_copied_another_shard_is_not_rescued() -> io::Result<()> {
+    reused_address(redis_8())
+}
+
+#[test]
 #[ignore = "slow"]
 fn what_cannot_become_a_healthy_cluster_is_refused() -> io::Result<()> {
     let [one, other] =

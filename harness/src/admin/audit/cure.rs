@@ -77,12 +77,13 @@ pub(crate) fn of_roles(roster: &Roster) -> Vec<Cure> {
 }
 
 /// Returns the owners for which a peer has recorded a greater epoch than they have, as after two have
-/// swapped addresses. There are none while a silent node may have a newer claim.
+/// swapped addresses. A silent node, or the replica of a suspected one, may get a newer claim, which
+/// a new epoch must not beat.
 pub(super) fn overrated(survey: &Survey) -> Vec<NodeId> {
     let is_overrated =
         |it: &&Member| survey.viewers().any(|v| v.seen(&it.id).is_some_and(|seen| seen.epoch > it.epoch));
     let owners = survey.masters().filter(|it| survey.absent.is_empty() && !it.slots.is_empty());
-    owners.filter(is_overrated).map(|it| it.id).collect()
+    owners.filter(|it| !survey.is_suspected(&it.id)).filter(is_overrated).map(|it| it.id).collect()
 }
 
 /// Whether the members do not suspect a silent node yet, or can still elect a replica in its place.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use slotproof_model::NodeId;
 use slotproof_model::recipe::membership::Role;
-use slotproof_model::recipe::sighting::{Sighting, Sightings};
+use slotproof_model::recipe::sighting::{Sighting, Sightings, is_ahead_of_master};
 
 use super::parallel::side_by_side;
 use super::survey::Pool;
@@ -111,7 +111,15 @@ impl Survey {
             // A node may have joined another shard since the survey. Its master would seem to be down.
             let masters = seen.values().filter_map(|it| it.holding.master);
             let all = self.shards_of(&Vec::from_iter(masters.chain(nodes.iter().copied())));
-            return if all == asked { seen } else { take(&all, &self.access) };
+            let mut seen = if all == asked { seen } else { take(&all, &self.access) };
+            // What looks like a last copy may be a copy of another shard, which only its master shows.
+            if seen.keys().any(|id| is_ahead_of_master(*id, &seen)) {
+                let others = self.masters().filter(|it| !it.slots.is_empty() && !all.contains_key(&it.id));
+                let mut others = take(&others.map(|it| (it.id, it.address())).collect(), &self.access);
+                others.retain(|_, it| it.holding.master.is_none());
+                seen.extend(others);
+            }
+            return seen;
         }
         // Saved views show neither keys nor links. Their plan says so, and is never SAFE.
         let assumed = |member: &Member| {

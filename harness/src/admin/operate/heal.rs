@@ -88,6 +88,11 @@ impl<'a> Healing<'a> {
     }
 
     fn arrange(&mut self, console: &mut dyn Console, run: &mut Run) -> io::Result<()> {
+        // While a master is marked FAIL, an election may change the roles at any moment.
+        within(recovery_time(&mut self.survey()?), || {
+            let now = self.survey()?;
+            Ok(now.masters().all(|it| !now.is_suspected(&it.id)))
+        })?;
         // The repair may have taken the last slots or replicas of a node that has gone.
         self.apply(console, run, |roster| cure::of_members(roster, false))?;
         let roster = self.apply(console, run, |roster| Ok(cure::of_roles(roster)))?;
