@@ -54,8 +54,11 @@ fn a_move_on_a_healthy_cluster_is_proposed_in_ten_lines_without_a_search() -> io
             );
             let out = command(&line)?;
             let lines = brief(&out, QUESTION);
+            // A described node cannot be claimed, so a warning comes first.
+            let lines = Vec::from_iter(lines.into_iter().skip_while(|it| it.contains("another run")));
             assert!(lines[0].starts_with("To move: ") && lines[1].contains(" takes about "), "{lines:?}");
             assert!(lines[lines.len() - 1].contains("Remaining risk: a crash"), "{lines:?}");
+            assert!(!out.stdout.contains("no stored verdict"), "{lines:?}");
             assert_eq!(out.stdout.contains("SAFE"), info == OWN, "{lines:?}");
             assert_eq!(out.stdout.contains("(cost: a node"), replicas == 0, "{lines:?}");
             if info != OWN {
@@ -79,7 +82,7 @@ fn each_refusal_names_the_options_that_pass_it_and_no_other_risk_does() -> io::R
         ("INFO commandstats", msetex, "", "lost-writes"),
         ("INFO commandstats", msetex, "--migration atomic", "lost-writes --accept-crashes"),
         ("INFO commandstats", || "-NOPERM no\r\n".into(), "", "unchecked"),
-        // No table has a world with this setting.
+        // No table has a world in which only one node has this setting.
         (
             "CONFIG GET cluster-require-full-coverage",
             || super::directive("no"),
@@ -95,6 +98,8 @@ fn each_refusal_names_the_options_that_pass_it_and_no_other_risk_does() -> io::R
         assert_eq!(advised(&refused), format!("--accept-risk {expected}"));
         let accepted = command(&format!("{line} {}", advised(&refused)))?;
         assert!(!brief(&accepted, QUESTION).concat().contains("[OK]"), "{}", accepted.text());
+        let notices = accepted.stdout.matches("has no stored verdict. The search may take 0").count();
+        assert_eq!(notices, usize::from(expected == "unexplored"), "{}", accepted.text());
     }
     Ok(())
 }

@@ -21,7 +21,9 @@ const GUARDED_RISK: &str = "a crash of a source or target can lose moved keys, o
 
 impl Report {
     /// Returns the lines before the question. `usual` is what a crash costs if the change is safe.
-    pub(super) fn briefing(&self, usual: &str) -> Vec<Event> {
+    /// The plan has `printed` this number of them already.
+    pub(super) fn briefing(&self, usual: &str, printed: usize) -> Vec<Event> {
+        let room = MAX_LINES - printed;
         let mut lines = self.outline.clone();
         if let Some((way, estimate)) = self.migration.as_ref().zip(self.estimate) {
             let reason = (!way.is_plain && way.protocol.is_some()).then(|| format!(": {}", way.reason));
@@ -43,10 +45,10 @@ impl Report {
         // A command for the cluster would miss the new node of a replacement.
         let removable = self.risks.removable.iter().filter(|_| self.migration.is_some());
         let judges_failovers = !self.is_guarded && self.answer.has_worlds() && self.answer.faults.crashes > 0;
-        lines.extend(fitted(&warnings, &advice(removable, judges_failovers), MAX_LINES - 1 - lines.len()));
+        lines.extend(fitted(&warnings, &advice(removable, judges_failovers), room - 1 - lines.len()));
         let faster = self.migration.as_ref().and_then(|way| way.atomic_advice.as_ref());
         let rows: usize = lines.iter().map(|line| line.to_string().len().div_ceil(WIDTH)).sum();
-        if let Some(faster) = faster.filter(|_| rows + 2 < MAX_LINES) {
+        if let Some(faster) = faster.filter(|_| rows + 2 < room) {
             // It continues the sentence about clients.
             lines.insert(lines.len().min(2), Event::note(format!("{}.", without_codes(faster))));
         }

@@ -118,13 +118,19 @@ impl<'a> Cast<'a> {
     /// Returns the cast of a change of members: the nodes with `roles`, and then the other `ids` by
     /// their epochs. It is `None` if two masters can get one epoch, because names decide then.
     ///
-    /// Here only an election gives a new epoch, and a node that is fresh or reset has the epoch 0.
-    pub(super) fn of_members(snapshot: &'a Cluster, roles: &[NodeId], ids: &[NodeId]) -> Option<Self> {
+    /// The `outsider` is fresh or gets reset, so it has the epoch 0. If a master has that epoch too,
+    /// these two keep the order of their names. Otherwise only an election gives a new epoch.
+    pub(super) fn of_members(
+        snapshot: &'a Cluster,
+        roles: &[NodeId],
+        ids: &[NodeId],
+        outsider: Option<NodeId>,
+    ) -> Option<Self> {
         let mut nodes = Vec::from_iter(snapshot.nodes.iter().filter(|n| ids.contains(&n.id)));
         nodes.sort_by_key(|n| (roles.iter().position(|id| *id == n.id).unwrap_or(roles.len()), n.epoch));
         let is_fresh = |n: &Node| n.view.len() == 1 && n.current_epoch == 0 && n.slots.is_empty();
         let members = Vec::from_iter(nodes.iter().copied().filter(|n| !is_fresh(n)));
-        let mut taken = BTreeSet::from([0]);
+        let mut taken = BTreeSet::new();
         let is_known = |master: &Node| members.iter().all(|n| n.current_epoch >= master.epoch);
         if !members
             .iter()
@@ -132,6 +138,12 @@ impl<'a> Cast<'a> {
             .all(|n| !n.slots.is_empty() && is_known(n) && taken.insert(n.epoch))
         {
             return None;
+        }
+        let collides = |n: &Node| Some(n.id) == outsider || n.is_master() && n.epoch == 0;
+        match Vec::from_iter((0..nodes.len()).filter(|&at| collides(nodes[at])))[..] {
+            [first, second] if nodes[first].id > nodes[second].id => nodes.swap(first, second),
+            [_, _, _, ..] => return None,
+            _ => {}
         }
         let mut classes = classes(&nodes, |_| 0);
         classes.sort_by(|a, b| a.owners.cmp(&b.owners));

@@ -1,9 +1,11 @@
 //! Gives the plan of a change its time as processor time. So a busy machine delays a change, and does not
 //! refuse one that is safe.
 
+use std::cell::{Cell, RefCell};
 use std::io;
 use std::time::Duration;
 
+use super::laboratory::BeforeSearch;
 use super::report::Report;
 use super::request::Limits;
 use super::tried::Harm;
@@ -13,24 +15,43 @@ use crate::report::check::limits::Limit;
 /// The greatest number of plans for one change.
 const MAX_PLANS: usize = 4;
 
+/// The plan of a command.
+pub(super) struct Planned {
+    pub(super) report: Report,
+    /// Whether a line has announced a search.
+    pub(super) has_searched: bool,
+}
+
 /// Plans again with a longer limit while the result is open, and the search has not had its time on a processor.
+/// The first search is announced.
 pub(super) fn with_processor_time<T>(
     console: &mut dyn Console,
     mut limits: Limits,
-    mut plan: impl FnMut(&Limits) -> io::Result<(Report, T)>,
-) -> io::Result<(Report, T)> {
-    let wanted = limits.time;
+    mut plan: impl FnMut(&Limits, BeforeSearch<'_>) -> io::Result<(Report, T)>,
+) -> io::Result<(Planned, T)> {
+    let (wanted, console, has_searched) = (limits.time, RefCell::new(console), Cell::new(false));
+    let announce = || {
+        if !has_searched.replace(true) {
+            console.borrow_mut().say(format_args!(
+                "This cluster has no stored verdict. The search may take {wanted:?} of processor time."
+            ));
+        }
+    };
+    let mut plan = |limits: &Limits| {
+        let (report, rest) = plan(limits, &announce)?;
+        io::Result::Ok((Planned { report, has_searched: has_searched.get() }, rest))
+    };
     for _ in 1..MAX_PLANS {
         let before = processor_time();
         let planned = plan(&limits)?;
         let used =
             processor_time().zip(before).map_or(wanted, |(after, before)| after.saturating_sub(before));
-        let answer = &planned.0.answer;
-        let is_asked = planned.0.needs_accept_crashes && answer.worst_of_search() < Harm::Unreachable;
+        let answer = &planned.0.report.answer;
+        let is_asked = planned.0.report.needs_accept_crashes && answer.worst_of_search() < Harm::Unreachable;
         let mut cut_off = answer.trials.iter().filter(|tried| tried.stopped_by == Some(Limit::Time));
         let is_open = cut_off.any(|tried| is_asked || tried.is_without_fault());
         let Some(time) = longer(limits.time, wanted, used).filter(|_| is_open) else { return Ok(planned) };
-        console.say(format_args!(
+        console.borrow_mut().say(format_args!(
             "The plan got only {used:.1?} of processor time. Planning again, for up to {time:.0?}."
         ));
         limits.time = time;

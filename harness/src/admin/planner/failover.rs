@@ -115,7 +115,7 @@ impl Successor {
         }
         if way.by_role
             && self.open.is_empty()
-            && let Some(cast) = Cast::of_members(snapshot, &ids[..2], &ids)
+            && let Some(cast) = Cast::of_members(snapshot, &ids[..2], &ids, None)
         {
             return cast;
         }

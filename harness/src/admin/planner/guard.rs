@@ -7,12 +7,14 @@ use std::io;
 
 use super::accepted::{AcceptedRisks, Risk};
 use super::briefing;
-use super::effort::with_processor_time;
+use super::effort::{Planned, with_processor_time};
 use super::moves::{Choice, Moves};
 use super::tried::{Harm, Tried};
 use super::{By, Faults, Limits, MoveTerms, Report, Strategy, Tool};
 use crate::admin::manager::replacement::Replacement;
-use crate::admin::manager::{Console, Event, MoveOptions, PlanFirst, Survey, WayOn, accepted};
+use crate::admin::manager::{
+    Console, Event, MoveOptions, PlanFirst, Survey, WayOn, accepted, before_first_slot,
+};
 use crate::admin::reshard::Move;
 use crate::report::check::limits::Limit;
 
@@ -56,13 +58,13 @@ pub(crate) fn choose(
     console.step_detail(format_args!("Planning: can clients lose keys while these slots move?"));
     let faults = Faults { crashes, ..Faults::default() };
     let limits = Limits { faults, by: By::Slotproof, time: how.plan_time };
-    let (report, choice) = with_processor_time(console, limits, |limits| {
+    let (planned, choice) = with_processor_time(console, limits, |limits, before_search| {
         let read = Moves::read(survey, moves, Tool::Slotproof, terms);
         if let (Err(e), Strategy::Atomic) = (&read, wanted) {
             return Err(io::Error::new(e.kind(), format!("{e}\nNo slot was moved")));
         }
-        read.and_then(|(moves, facts)| moves.without_comparison().plan(survey, &facts, limits))
-            .map_err(|e| WayOn::Repeat.after(&io::Error::new(e.kind(), format!("{e}\nNo slot was moved"))))
+        read.and_then(|(moves, facts)| moves.without_comparison(before_search).plan(survey, &facts, limits))
+            .map_err(|e| before_first_slot(&e))
     })?;
     let words = Words {
         nothing: "no slot was moved",
@@ -70,7 +72,7 @@ pub(crate) fn choose(
         question: "Move the slots",
         usual_risk: USUAL_RISK,
     };
-    judge(console, &report, &survey.entry, (how, terms.accepted), &words).map(|()| choice)
+    judge(console, &planned, &survey.entry, (how, terms.accepted), &words).map(|()| choice)
 }
 
 /// Returns an error if the new node of a replacement cannot hold the data, or the steps can lose keys.
@@ -91,9 +93,10 @@ pub(crate) fn allow_replacement(
     console.step_detail(format_args!("Planning: can the new node hold the data, and can clients lose keys?"));
     let faults = Faults { crashes, ..Faults::default() };
     let limits = Limits { faults, by: By::Slotproof, time: how.plan_time };
-    let plan = |limits: &Limits| Ok((super::replace::plan(replacement, limits, Some(risks))?, ()));
-    let (report, ()) = with_processor_time(console, limits, plan)
-        .map_err(|e| WayOn::Repeat.after(&io::Error::new(e.kind(), format!("{e}\nNothing was changed"))))?;
+    let (planned, ()) = with_processor_time(console, limits, |limits, before_search| {
+        Ok((super::replace::plan(replacement, limits, Some((risks, before_search)))?, ()))
+    })
+    .map_err(|e| WayOn::Repeat.after(&io::Error::new(e.kind(), format!("{e}\nNothing was changed"))))?;
     let usual_risk = match replacement.needs_failover() {
         true => "a crash can lose unsaved or unreplicated writes, or stop the shard until you promote a node",
         false => USUAL_RISK,
@@ -104,7 +107,7 @@ pub(crate) fn allow_replacement(
         question: "Replace the node",
         usual_risk,
     };
-    judge(console, &report, &replacement.survey.entry, (how, risks), &words)
+    judge(console, &planned, &replacement.survey.entry, (how, risks), &words)
 }
 
 /// The parts of sentences that name a change.
@@ -119,7 +122,7 @@ struct Words {
 /// Prints the verdict of a plan. Returns an error unless the change is safe, or the operator accepts it.
 fn judge(
     console: &mut dyn Console,
-    report: &Report,
+    Planned { report, has_searched }: &Planned,
     entry: &str,
     (how, risks): (&MoveOptions, AcceptedRisks),
     words: &Words,
@@ -130,7 +133,7 @@ fn judge(
     );
     let events = match console.is_verbose() {
         true => [report.briefly(), vec![Event::note(details), report.remaining_risk(usual_risk)]].concat(),
-        false => report.briefing(usual_risk),
+        false => report.briefing(usual_risk, usize::from(*has_searched)),
     };
     events.iter().for_each(|event| console.event(event));
     let refuse = |why: &str, options: &str, next: WayOn| {

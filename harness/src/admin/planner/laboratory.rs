@@ -17,26 +17,29 @@ use crate::report::check::{Method, Run};
 const MAX_STATES: usize = 8_000_000;
 
 /// Explores trials until its time is over. Equal worlds are explored only once.
-#[derive(Debug)]
-pub(super) struct Laboratory {
+pub(super) struct Laboratory<'a> {
     until: Instant,
     threads: usize,
     pub(super) max_states: usize,
-    pub(super) uses_stored: bool,
+    /// If it is present, a stored verdict takes the place of a search.
+    pub(super) before_search: Option<BeforeSearch<'a>>,
     known: HashMap<Scenario, Result>,
 }
+
+/// What a command does before it searches a world that has no stored verdict.
+pub(super) type BeforeSearch<'a> = &'a dyn Fn();
 
 /// The result of a world, with the world's own names.
 type Result = Arc<Run>;
 
-impl Laboratory {
+impl Laboratory<'_> {
     pub(super) fn new(time: Duration) -> Self {
         let threads = std::thread::available_parallelism().map_or(1, |n| n.get().min(4));
         Self {
             until: Instant::now() + time,
             threads,
             max_states: MAX_STATES,
-            uses_stored: false,
+            before_search: None,
             known: HashMap::new(),
         }
     }
@@ -97,10 +100,11 @@ impl Laboratory {
 
     /// Explores one scenario of a trial.
     fn exactly(&mut self, trial: &Trial, scenario: &Scenario, time: Duration) -> io::Result<Tried> {
-        if self.uses_stored
-            && let Some(tried) = stored::verdict(trial, scenario)
-        {
-            return Ok(tried);
+        if let Some(before_search) = self.before_search {
+            match stored::verdict(trial, scenario) {
+                Some(tried) => return Ok(tried),
+                None => before_search(),
+            }
         }
         let known =
             self.known.get(scenario).filter(|known| known.findings.evidence != Evidence::CutOff).cloned();

@@ -119,8 +119,9 @@ fn trials(quiet: &Draft<'_>, faults: Faults, copies: &[NodeId]) -> Vec<Trial> {
     trials
 }
 
+/// Returns the cast of these nodes. The first one joins or leaves.
 fn cast<'a>(snapshot: &'a Cluster, ids: &[NodeId], way: &Way) -> Cast<'a> {
-    let by_role = way.by_role.then(|| Cast::of_members(snapshot, ids, ids));
+    let by_role = way.by_role.then(|| Cast::of_members(snapshot, ids, ids, ids.first().copied()));
     by_role.flatten().unwrap_or_else(|| Cast::new(snapshot, ids, |_| 0))
 }
 

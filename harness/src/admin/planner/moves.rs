@@ -12,6 +12,7 @@ use super::cluster::Cluster;
 use super::comparison::{Comparison, Outcome, Safer, clients_notice, compare};
 use super::estimate::{Costs, Estimate, Load, round_trip};
 use super::exposure::Removable;
+use super::laboratory::BeforeSearch;
 use super::notes::Notes;
 use super::preflight::ByWay;
 use super::report::Report;
@@ -48,8 +49,8 @@ pub(super) struct Moves<'a> {
     /// The atomic migration that is possible, or the reason why none is.
     atomic: Result<Atomic, String>,
     notes: Notes,
-    /// Whether the report is the answer of `slotproof plan`, and not only the permit for a move.
-    compares: bool,
+    /// Present if the report is only the permit for a move, and not the answer of `slotproof plan`.
+    before_search: Option<BeforeSearch<'a>>,
     /// The risks to accept, if the slots can move in spite of all obstacles.
     to_pass: Option<AcceptedRisks>,
 }
@@ -99,14 +100,18 @@ impl<'a> Moves<'a> {
             load: None,
             atomic,
             notes,
-            compares: true,
+            before_search: None,
             to_pass: None,
         })
     }
 
     /// Returns these moves for a plan that only has to permit them.
-    pub(super) fn without_comparison(self) -> Self {
-        Self { compares: false, ..self }
+    pub(super) fn without_comparison(self, before_search: BeforeSearch<'a>) -> Self {
+        Self { before_search: Some(before_search), ..self }
+    }
+
+    fn compares(&self) -> bool {
+        self.before_search.is_none()
     }
 
     /// Returns the risks that an operator can remove, as far as they are known without a plan.
@@ -227,7 +232,7 @@ impl<'a> Moves<'a> {
     /// Returns the report of the way that is taken, with its atomic migration.
     fn explore(&self, by_way: &ByWay, limits: &Limits) -> io::Result<(Report, Option<Atomic>)> {
         // Reads refuse no move.
-        if !self.compares {
+        if !self.compares() {
             return self.choose_way(by_way, limits);
         }
         let begun = Instant::now();
@@ -279,7 +284,7 @@ impl<'a> Moves<'a> {
             return self.usual_way(way, by_way, limits);
         }
         // An operator that accepts a crash still gets the way in which it costs less.
-        let crashes = limits.faults.crashes.max(u8::from(!self.compares));
+        let crashes = limits.faults.crashes.max(u8::from(!self.compares()));
         let limits = &Limits { faults: Faults { crashes, ..limits.faults }, ..*limits };
         let begun = Instant::now();
         let by_job = self.one_way(atomic, by_way, &Limits { time: limits.time / 2, ..*limits })?;
@@ -378,9 +383,9 @@ impl<'a> Moves<'a> {
     }
 
     fn one_way(&self, atomic: Option<Atomic>, by_way: &ByWay, limits: &Limits) -> io::Result<Report> {
-        let way = Way { tool: self.tool, atomic, uses_stored: !self.compares, ..Way::default() };
+        let way = Way { tool: self.tool, atomic, ..Way::default() };
         // No result of a crash stops a guarded move, so its command explores none.
-        let skips_crashes = !self.compares && atomic.is_none() && self.is_guarded();
+        let skips_crashes = !self.compares() && atomic.is_none() && self.is_guarded();
         let limits =
             &Limits { faults: if skips_crashes { Faults::default() } else { limits.faults }, ..*limits };
         let own = if atomic.is_some() { &by_way.atomic } else { &by_way.key_by_key };
@@ -396,7 +401,7 @@ impl<'a> Moves<'a> {
         } else {
             notes.not_tried.extend(slots::not_in_worlds(&self.cluster, self.moves, &way, limits.faults));
             let parts: Vec<_> = pairs.into_iter().map(|pair| Box::new(pair) as Box<dyn Part>).collect();
-            study::answer(&self.cluster, &self.entry, &parts, (limits, way), notes)?
+            study::answer_with(&self.cluster, &self.entry, &parts, (limits, way), notes, self.before_search)?
         };
         report.answer.change = change;
         Ok(report)

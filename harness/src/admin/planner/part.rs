@@ -22,8 +22,6 @@ pub(super) struct Way {
     pub(super) agreed: bool,
     /// Whether the nodes that join, leave or fail over stand in the order of their roles.
     pub(super) by_role: bool,
-    /// Whether a stored verdict takes the place of a search.
-    pub(super) uses_stored: bool,
     /// The rules for all nodes. `None` leaves each node its own rules.
     pub(super) rules: Option<&'static str>,
     /// The command with which an operator takes this way, if it removes a risk without adding another.

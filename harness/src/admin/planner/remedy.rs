@@ -16,7 +16,7 @@ use super::{Faults, Part, Remedy, Way};
 /// # Errors
 /// As [`Laboratory::one`].
 pub(super) fn find(
-    laboratory: &mut Laboratory,
+    laboratory: &mut Laboratory<'_>,
     snapshot: &Cluster,
     part: &dyn Part,
     (number, fault): (usize, &str),

@@ -10,6 +10,7 @@ use super::accepted::AcceptedRisks;
 use super::cluster::Cluster;
 use super::estimate::{Costs, Load, round_trip};
 use super::failover::Successor;
+use super::laboratory::BeforeSearch;
 use super::members::{Joiner, Leaver};
 use super::report::Report;
 use super::snapshot::Facts;
@@ -33,12 +34,13 @@ pub fn report_replacement(old: &str, new: &str, access: &Access, limits: &Limits
 }
 
 /// Plans the remaining steps of a replacement. The command that makes them gives the risks that it
-/// has `accepted`, and gets stored verdicts.
+/// has accepted, and gets stored verdicts.
 pub(super) fn plan(
     replacement: &mut Replacement,
     limits: &Limits,
-    accepted: Option<AcceptedRisks>,
+    command: Option<(AcceptedRisks, BeforeSearch<'_>)>,
 ) -> io::Result<Report> {
+    let (accepted, before_search) = command.unzip();
     let (cluster, facts) = Cluster::read(&mut replacement.survey)?;
     let mut notes = doubts::notes(&cluster, &facts);
     let mut ready = readiness::of_replacement(replacement)?;
@@ -57,9 +59,9 @@ pub(super) fn plan(
     if replacement.needs_failover() && cluster.replicas_of(&old).iter().any(|n| n.id != new) {
         notes.not_tried.push("the other replicas of the shard during the failover".into());
     }
-    let way =
-        Way { tool: limits.by.into(), by_role: true, uses_stored: accepted.is_some(), ..Way::default() };
-    let mut report = study::answer(&cluster, &replacement.survey.entry, &parts, (limits, way), notes)?;
+    let way = Way { tool: limits.by.into(), by_role: true, ..Way::default() };
+    let mut report =
+        study::answer_with(&cluster, &replacement.survey.entry, &parts, (limits, way), notes, before_search)?;
     report.outline = outline(replacement, &facts);
     Ok(report)
 }

@@ -10,7 +10,7 @@ use slotproof_model::check::scenario::Scenario;
 use super::cluster::{Cluster, MAX_LINEUPS};
 use super::crashes::{End, includes};
 use super::faults::REPLICATION_STREAM;
-use super::laboratory::Laboratory;
+use super::laboratory::{BeforeSearch, Laboratory};
 use super::notes::Notes;
 use super::report::Report;
 use super::server::RulesUsed;
@@ -35,7 +35,7 @@ struct Study<'a> {
     parts: &'a [Box<dyn Part>],
     limits: &'a Limits,
     way: Way,
-    laboratory: Laboratory,
+    laboratory: Laboratory<'a>,
     answer: Answer,
     rules: BTreeSet<RulesUsed>,
     /// The number of parts for which no time was left.
@@ -47,8 +47,20 @@ pub(super) fn answer(
     snapshot: &Cluster,
     entry: &str,
     parts: &[Box<dyn Part>],
+    how: (&Limits, Way),
+    notes: Notes,
+) -> io::Result<Report> {
+    answer_with(snapshot, entry, parts, how, notes, None)
+}
+
+/// Like [`answer`]. With `before_search`, only the worlds without a stored verdict are explored.
+pub(super) fn answer_with(
+    snapshot: &Cluster,
+    entry: &str,
+    parts: &[Box<dyn Part>],
     (limits, way): (&Limits, Way),
     mut notes: Notes,
+    before_search: Option<BeforeSearch<'_>>,
 ) -> io::Result<Report> {
     let (lineups, left_out) = snapshot.lineups();
     if lineups.len() > 1 {
@@ -75,8 +87,8 @@ pub(super) fn answer(
     // The replicas in the worlds of an atomic migration read an ordered stream.
     study.answer.not_tried.retain(|event| study.way.atomic.is_none() || event != REPLICATION_STREAM);
     let mut worlds = study.worlds();
-    if study.way.uses_stored {
-        study.laboratory.uses_stored = true;
+    if before_search.is_some() {
+        study.laboratory.before_search = before_search;
         study.answer.decided += keep_one_stored_loss(&mut worlds);
     }
     for group in worlds.chunk_by(|a, b| a.trial.round == b.trial.round) {

@@ -131,7 +131,11 @@ impl<'a> Patient<'a> {
     ///
     /// # Errors
     /// As [`Laboratory::one`].
-    pub(super) fn search(&self, laboratory: &mut Laboratory, keep: Duration) -> io::Result<Option<Found>> {
+    pub(super) fn search(
+        &self,
+        laboratory: &mut Laboratory<'_>,
+        keep: Duration,
+    ) -> io::Result<Option<Found>> {
         let plans: Vec<Vec<(Step, Need)>> =
             self.possible_owners().into_iter().map(|id| self.candidates(id)).collect();
         let longest = plans.iter().map(Vec::len).max().unwrap_or(0);
@@ -212,7 +216,7 @@ impl<'a> Patient<'a> {
     /// As [`Laboratory::one`].
     pub(super) fn explore(
         &self,
-        laboratory: &mut Laboratory,
+        laboratory: &mut Laboratory<'_>,
         time: Duration,
         steps: Vec<Step>,
         attempt: Attempt,

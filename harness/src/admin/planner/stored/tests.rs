@@ -30,7 +30,17 @@ enum Change {
     Replace,
 }
 
-/// A cluster whose nodes agree, and have the default settings.
+/// The clusters of a table.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Setup {
+    Usual,
+    /// A master with slots has the config epoch 0, as after ADDSLOTS and MEET.
+    EpochZero,
+    /// All nodes have `cluster-require-full-coverage no`.
+    PartialCoverage,
+}
+
+/// A cluster whose nodes agree.
 #[derive(Clone, Debug)]
 struct Shape {
     /// The config epoch of each master. The first one is the source, and the second the target.
@@ -41,6 +51,8 @@ struct Shape {
     /// The master of each replica.
     replicas: Vec<usize>,
     has_reversed_names: bool,
+    /// The value of `cluster-require-full-coverage`. All other settings are the defaults.
+    requires_coverage: bool,
 }
 
 impl Shape {
@@ -51,6 +63,7 @@ impl Shape {
             has_empty_target: false,
             replicas: vec![0, 1],
             has_reversed_names: false,
+            requires_coverage: true,
         };
         orders.iter().flat_map(|epochs| [shape(epochs, false), shape(epochs, true)]).collect()
     }
@@ -61,13 +74,18 @@ impl Shape {
         let masters = Vec::from_iter((0..).map(slots).zip(self.epochs.iter().copied()));
         let mut cluster = cluster(&masters, &self.replicas, "hardened");
         let ids = Vec::from_iter(cluster.nodes.iter().map(|n| n.id));
-        let reversed = BTreeMap::from_iter(ids.iter().zip(ids.iter().rev()));
-        let name = |id: NodeId| if self.has_reversed_names { *reversed[&id] } else { id };
+        let descending = |n: usize| format!("{:040x}", ids.len() - n).parse().expect("a name");
+        let reversed: BTreeMap<&NodeId, NodeId> = ids.iter().zip((0..).map(descending)).collect();
+        let name = |id: NodeId| if self.has_reversed_names { reversed[&id] } else { id };
+        cluster.settings = ids.iter().map(|id| (name(*id), Settings::defaults())).collect();
         let server: Server = server.parse().expect("a server");
         for node in &mut cluster.nodes {
             (node.id, node.master, node.server) = (name(node.id), node.master.map(name), server.clone());
             node.current_epoch += u64::from(self.is_ahead);
             node.view.iter_mut().for_each(|it| (it.id, it.master) = (name(it.id), it.master.map(name)));
+        }
+        for settings in cluster.settings.values_mut().filter(|_| !self.requires_coverage) {
+            settings.set("cluster-require-full-coverage", "no");
         }
         cluster
     }
@@ -91,7 +109,9 @@ impl Shape {
     fn replacement(&self, server: &str, old: usize, by_role: bool) -> Vec<Trial> {
         let mut cluster = self.cluster(server);
         let mut new = cluster.nodes[0].clone();
-        (new.id, new.slots) = ("f".repeat(40).parse().expect("a name"), set_of([]));
+        // With reversed names, the new node has the least one.
+        let name = if self.has_reversed_names { "0" } else { "f" };
+        (new.id, new.slots) = (name.repeat(40).parse().expect("a name"), set_of([]));
         (new.epoch, new.current_epoch) = (0, 0);
         new.view.truncate(1);
         (new.view[0].id, new.view[0].epoch, new.view[0].slots) = (new.id, 0, Arc::new(set_of([])));
@@ -100,25 +120,35 @@ impl Shape {
         cluster.settings.insert(new.id, Settings::defaults());
         cluster.nodes.push(new);
         let way = Way { by_role, ..Way::default() };
-        parts.iter().flat_map(|part| part.trials(&cluster, ONE_CRASH, &way)).collect()
+        let mut trials = Vec::from_iter(parts.iter().flat_map(|part| part.trials(&cluster, ONE_CRASH, &way)));
+        // If the epoch of a fresh node collides, a fourth node makes worlds of many millions of states.
+        trials.retain(|Trial { scenario: Scenario { about, nodes, .. }, .. }| {
+            let collides = nodes.iter().any(|n| n.epoch == 0 && !n.slots.is_empty());
+            !(about == "A node joins." && collides && nodes.len() > 3)
+        });
+        trials
     }
 }
 
 /// Returns the worlds of a table. A world has at most three masters, and only the order of their
 /// epochs. So these shapes have the worlds of larger and older clusters too.
-fn worlds(change: Change, server: &str) -> Vec<Trial> {
-    let shapes = Shape::all(&[[1, 2, 3], [1, 3, 2], [2, 1, 3], [2, 3, 1], [3, 1, 2], [3, 2, 1]]);
-    if change == Change::Replace {
-        let both = |shape: &Shape| [0, 3].map(|old| shape.replacement(server, old, true)).concat();
-        return shapes.iter().flat_map(both).collect();
+fn worlds(change: Change, server: &str, setup: Setup) -> Vec<Trial> {
+    let orders = [[1, 2, 3], [1, 3, 2], [2, 1, 3], [2, 3, 1], [3, 1, 2], [3, 2, 1]];
+    let mut shapes = Shape::all(&orders.map(|it| it.map(|n| n - u64::from(setup == Setup::EpochZero))));
+    if change != Change::Replace {
+        // A master that has just joined can have the epoch 0.
+        let empty = [shapes.clone(), Shape::all(&[[1, 0, 2], [2, 0, 1]])].concat();
+        shapes.extend(empty.into_iter().map(|it| Shape { has_empty_target: true, ..it }));
     }
-    // A master that has just joined can have the epoch 0.
-    let empty = shapes.iter().cloned().chain(Shape::all(&[[1, 0, 2], [2, 0, 1]]));
+    let requires_coverage = setup != Setup::PartialCoverage;
     let mut all = Vec::new();
-    for shape in empty.map(|it| Shape { has_empty_target: true, ..it }).chain(shapes.clone()) {
+    for shape in shapes {
         for has_reversed_names in [false, true] {
-            let shape = Shape { has_reversed_names, ..shape.clone() };
-            all.extend([1, 2].into_iter().flat_map(|count| shape.moves(change, server, count)));
+            let shape = Shape { has_reversed_names, requires_coverage, ..shape.clone() };
+            all.extend(match change {
+                Change::Replace => [0, 3].map(|old| shape.replacement(server, old, true)).concat(),
+                _ => [1, 2].map(|count| shape.moves(change, server, count)).concat(),
+            });
         }
     }
     all
@@ -141,15 +171,25 @@ fn row(tried: &Tried) -> Option<String> {
 const STALE: &str =
     "is out of date: SLOTPROOF_WRITE_TABLES=1 cargo test --lib stored::tests::table -- --ignored";
 
-fn compare_table(change: Change, server: &str) {
-    let worlds = worlds(change, server);
-    let worlds = BTreeMap::from_iter(worlds.iter().map(|it| (digest(&it.scenario).expect("a file"), it)));
-    let line = |(digest, trial): (&String, &&Trial)| {
+fn compare_table(change: Change, server: &str, setup: Setup) {
+    let by_digest = |setup| {
+        let worlds = worlds(change, server, setup).into_iter();
+        BTreeMap::from_iter(worlds.map(|it| (digest(&it.scenario).expect("a file"), it)))
+    };
+    let (mut worlds, usual) = (by_digest(setup), by_digest(Setup::Usual));
+    worlds.retain(|digest, _| setup == Setup::Usual || !usual.contains_key(digest));
+    let line = |(digest, trial): (&String, &Trial)| {
         let tried = searched(trial);
         Some(format!("{digest} {}\n", row(&tried)?))
     };
     let table = String::from_iter(worlds.iter().filter_map(line));
-    let name = format!("{change:?}-{}.txt", server.split('-').next().unwrap_or(server)).to_lowercase();
+    let ending = match setup {
+        Setup::Usual => "",
+        Setup::EpochZero => "-epoch-0",
+        Setup::PartialCoverage => "-partial-coverage",
+    };
+    let name =
+        format!("{change:?}-{}{ending}.txt", server.split('-').next().unwrap_or(server)).to_lowercase();
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/admin/planner/stored").join(&name);
     if std::env::var_os("SLOTPROOF_WRITE_TABLES").is_some() {
         std::fs::write(&path, &table).expect("a writable file");
@@ -160,62 +200,123 @@ fn compare_table(change: Change, server: &str) {
 #[test]
 #[ignore = "long: 300 s"]
 fn table_of_guarded_moves_on_valkey_is_current() {
-    compare_table(Change::Guarded, VALKEY);
+    compare_table(Change::Guarded, VALKEY, Setup::Usual);
 }
 
 #[test]
 #[ignore = "long: 50 s"]
 fn table_of_guarded_moves_on_redis_is_current() {
-    compare_table(Change::Guarded, REDIS);
+    compare_table(Change::Guarded, REDIS, Setup::Usual);
 }
 
 #[test]
 #[ignore = "long: 25 s"]
 fn table_of_atomic_migrations_on_valkey_is_current() {
-    compare_table(Change::Atomic, VALKEY);
+    compare_table(Change::Atomic, VALKEY, Setup::Usual);
 }
 
 #[test]
 #[ignore = "long: 25 s"]
 fn table_of_atomic_migrations_on_redis_is_current() {
-    compare_table(Change::Atomic, REDIS);
+    compare_table(Change::Atomic, REDIS, Setup::Usual);
 }
 
 #[test]
 #[ignore = "long: 70 s"]
 fn table_of_replacements_on_valkey_is_current() {
-    compare_table(Change::Replace, VALKEY);
+    compare_table(Change::Replace, VALKEY, Setup::Usual);
 }
 
 #[test]
 #[ignore = "long: 70 s"]
 fn table_of_replacements_on_redis_is_current() {
-    compare_table(Change::Replace, REDIS);
+    compare_table(Change::Replace, REDIS, Setup::Usual);
 }
 
 #[test]
 #[ignore = "long: 70 s"]
 fn table_of_replacements_on_slotproof_is_current() {
-    compare_table(Change::Replace, SLOTPROOF);
+    compare_table(Change::Replace, SLOTPROOF, Setup::Usual);
+}
+
+#[test]
+#[ignore = "long: 140 s"]
+fn table_of_guarded_moves_on_valkey_with_epoch_0_is_current() {
+    compare_table(Change::Guarded, VALKEY, Setup::EpochZero);
+}
+
+#[test]
+#[ignore = "long: 50 s"]
+fn table_of_guarded_moves_on_redis_with_epoch_0_is_current() {
+    compare_table(Change::Guarded, REDIS, Setup::EpochZero);
+}
+
+#[test]
+#[ignore = "long: 25 s"]
+fn table_of_atomic_migrations_on_valkey_with_epoch_0_is_current() {
+    compare_table(Change::Atomic, VALKEY, Setup::EpochZero);
+}
+
+#[test]
+#[ignore = "long: 25 s"]
+fn table_of_atomic_migrations_on_redis_with_epoch_0_is_current() {
+    compare_table(Change::Atomic, REDIS, Setup::EpochZero);
+}
+
+#[test]
+#[ignore = "long: 50 s"]
+fn table_of_replacements_on_valkey_with_epoch_0_is_current() {
+    compare_table(Change::Replace, VALKEY, Setup::EpochZero);
+}
+
+#[test]
+#[ignore = "long: 50 s"]
+fn table_of_replacements_on_redis_with_epoch_0_is_current() {
+    compare_table(Change::Replace, REDIS, Setup::EpochZero);
+}
+
+#[test]
+#[ignore = "long: 55 s"]
+fn table_of_guarded_moves_on_redis_with_partial_coverage_is_current() {
+    compare_table(Change::Guarded, REDIS, Setup::PartialCoverage);
 }
 
 /// Returns the worlds of each change in clusters that no table was made from.
 fn worlds_of_larger_clusters() -> Vec<Trial> {
     let mut all = Vec::new();
-    for (replicas, epochs) in [(0, vec![1, 0, 2, 3]), (1, vec![9, 14, 2, 30]), (2, vec![70, 8, 5, 31, 12])] {
+    for (replicas, epochs) in [
+        (0, vec![1, 0, 2, 3]),
+        (1, vec![9, 14, 2, 30]),
+        (2, vec![70, 8, 5, 31, 12]),
+        (0, vec![0, 4, 1, 2]),
+        (1, vec![3, 0, 7, 5]),
+        (2, vec![6, 2, 0, 9, 4]),
+    ] {
         let shape = Shape {
             is_ahead: replicas < 2,
             has_empty_target: replicas == 0,
             replicas: Vec::from_iter(0..epochs.len()).repeat(replicas),
             has_reversed_names: replicas == 1,
+            requires_coverage: true,
             epochs,
         };
         for (server, count) in [(VALKEY, 1), (VALKEY, 2), (REDIS, 1), (REDIS, 2)] {
             all.extend([Change::Guarded, Change::Atomic].map(|it| shape.moves(it, server, count)).concat());
+            if server == REDIS && !shape.epochs.contains(&0) {
+                let partial = Shape { requires_coverage: false, ..shape.clone() };
+                all.extend(partial.moves(Change::Guarded, server, count));
+            }
         }
-        // The last of these positions is a replica.
-        let old = [0, 2, 6][replicas];
-        all.extend([VALKEY, REDIS, SLOTPROOF].map(|server| shape.replacement(server, old, true)).concat());
+        // No table has the small worlds in which a master without a replica leaves.
+        if replicas == 0 {
+            continue;
+        }
+        // The position 6 is a replica.
+        let old = if replicas == 1 { 2 } else { 6 };
+        all.extend([VALKEY, REDIS].map(|server| shape.replacement(server, old, true)).concat());
+        if !shape.epochs.contains(&0) {
+            all.extend(shape.replacement(SLOTPROOF, old, true));
+        }
     }
     all
 }
@@ -257,14 +358,20 @@ fn a_cluster_that_differs_has_no_stored_verdict() {
     assert!(!is_stored(|it| it
         .settings
         .values_mut()
-        .for_each(|it| it.set("cluster-require-full-coverage", "no"))));
+        .for_each(|it| it.set("cluster-allow-replica-migration", "no"))));
 }
 
 #[test]
-#[ignore = "long: 60 s"]
+#[ignore = "long: 90 s"]
 fn names_do_not_change_the_verdicts_of_a_replacement() {
-    for (server, has_reversed_names) in [(VALKEY, true), (REDIS, false), (SLOTPROOF, true)] {
-        let shape = Shape { has_reversed_names, ..Shape::all(&[[4, 1, 9]]).remove(1) };
+    for (server, has_reversed_names, epochs) in [
+        (VALKEY, true, [4, 1, 9]),
+        (REDIS, false, [4, 1, 9]),
+        (SLOTPROOF, true, [4, 1, 9]),
+        (VALKEY, false, [0, 1, 9]),
+        (REDIS, true, [4, 0, 9]),
+    ] {
+        let shape = Shape { has_reversed_names, ..Shape::all(&[epochs]).remove(1) };
         let result = |it: Tried| (it.harm(), it.complete, it.unreplicated_writes_lost, it.fault);
         let stored = |it: &Trial| verdict(it, &it.scenario).expect("a stored verdict");
         let mut by_role = Vec::from_iter(shape.replacement(server, 0, true).iter().map(stored).map(result));
