@@ -113,7 +113,7 @@ fn a_link_that_is_not_read_is_closed_at_the_configured_limit_and_opened_again() 
     };
     assert!(!exceeded(first)?);
     // A link without a PONG is opened again within the node timeout, with empty buffers.
-    first.set("cluster-node-timeout", "600000")?;
+    first.ask("CONFIG SET cluster-node-timeout 600000")?;
     cluster.nodes[2].pause()?;
     let mut publisher = first.connect()?;
     let message = "x".repeat(200_000);
@@ -124,7 +124,7 @@ fn a_link_that_is_not_read_is_closed_at_the_configured_limit_and_opened_again() 
     });
     cluster.nodes[2].resume()?;
     closed?;
-    first.set("cluster-node-timeout", "5000")?;
+    first.ask("CONFIG SET cluster-node-timeout 5000")?;
     cluster.wait_settled()?;
     let links = |n: &Node| Ok(matches!(n.ask("CLUSTER LINKS")?, Value::Array(links) if links.len() == 4));
     cluster.wait("all links are open again", |c| c.all(links))
