@@ -22,7 +22,10 @@ fn the_dumps_of_a_target_and_of_its_replica_have_the_moved_keys() -> io::Result<
             cluster.nodes[0].ask(&format!("SET {} moved-{method}", key_of(slot, 0)))?;
             // This snapshot has begun too early.
             cluster.nodes[1].ask("CONFIG SET rdb-key-save-delay 2000")?;
-            cluster.nodes[1].ask("BGSAVE")?;
+            // One for a replica, or one of the node's own, may be running already.
+            if let Err(e) = cluster.nodes[1].ask("BGSAVE") {
+                assert!(e.to_string().contains("already in progress"), "{e}");
+            }
             reshard(&cluster, &slot.to_string(), method, "--no-plan")?.success()?;
             for node in [1, 3] {
                 let file = fs::read(dump(&cluster.nodes[node])?)?;
