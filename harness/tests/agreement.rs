@@ -139,7 +139,7 @@ fn all_outputs_agree() -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 15 s"]
 fn they_agree_if_only_one_column_has_a_property() -> io::Result<()> {
     variants_agree("hardened-circle-moved", "", ["redis_7_0", "redis_8"], &OPTIONS)
 }
@@ -234,7 +234,7 @@ fn they_agree_on_questions_and_sweeps() -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 10 s"]
 fn they_agree_with_the_partial_order_and_with_several_processes() -> io::Result<()> {
     for method in [&["--partial-order"][..], &["--processes", "2"]] {
         assert_eq!(method_agrees(method, &[20_000])?.len(), ANSWERS.len() - 1, "all but `open`");

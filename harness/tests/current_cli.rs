@@ -15,7 +15,7 @@ fn valkey_cli_runs_all_cluster_commands() -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "needs redis-cli 8.8"]
+#[ignore = "long: 10 s, needs redis-cli 8.8"]
 fn redis_cli_8_runs_all_cluster_commands() -> io::Result<()> {
     all_commands(&redis_8(), "redis-cli", "--cluster-slave")
 }

@@ -274,7 +274,6 @@ fn an_operator_lets_redis_and_slotproof_change_places() -> io::Result<()> {
 /// The master misses all requests of its replica until the tool tries again. It misses the next one
 /// too, because that is sent at once. So the replica has to repeat it.
 #[test]
-#[ignore = "slow"]
 fn a_failover_that_the_master_has_not_heard_of_is_tried_again() -> io::Result<()> {
     let cluster = created([&slotproof(), &slotproof()])?;
     let (master, replica) = (&cluster.nodes[0], &cluster.nodes[3]);
@@ -438,7 +437,7 @@ fn a_replay_tells_the_lives_of_a_node_apart() -> io::Result<()> {
 
 /// Runs the first rounds of `slotproof torture`. The seed decides what happens in them.
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 35 s"]
 fn fault_rounds_lose_no_confirmed_write() -> io::Result<()> {
     let seed = seed_or(7);
     let plan =

@@ -157,7 +157,7 @@ fn planned(replicas: &[usize], info: &'static str, options: &[&str]) -> io::Resu
 /// If the source ends for good, `slotproof cluster` goes on with its replica. `redis-cli` stops. The
 /// replica of another server may still serve an old value.
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 15 s"]
 fn a_reshard_survives_the_end_of_its_source() -> io::Result<()> {
     says(
         &planned(&[0], OWN, &["--migration", "key-by-key"])?.success()?,

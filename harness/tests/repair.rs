@@ -156,7 +156,7 @@ fn open_slots_are_finished_or_closed() -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "needs redis-server 7.0"]
+#[ignore = "long: 15 s, needs redis-server 7.0"]
 fn open_slots_of_redis_are_finished_or_closed() -> io::Result<()> {
     open_slots(&theirs())?;
     open_slots(&mixed())

@@ -88,7 +88,7 @@ fn a_master_is_replaced_while_a_client_writes() -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "needs redis-server 7.0"]
+#[ignore = "long: 10 s, needs redis-server 7.0"]
 fn a_master_of_redis_7_is_replaced() -> io::Result<()> {
     master_is_replaced(&Program::Redis)
 }

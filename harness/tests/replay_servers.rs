@@ -42,7 +42,7 @@ fn stories_are_cached_while_they_fit_and_untried_ones_are_no_success() -> io::Re
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 10 s"]
 fn a_seed_decides_the_walks() -> io::Result<()> {
     let walks = |seed: u8| {
         replay(&format!("--walks 20 --seed {seed} --only failover- --rules valkey_9_1"), &[])?.success()

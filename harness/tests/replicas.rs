@@ -123,7 +123,7 @@ fn replicas_follow_masters_of_redis() -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "needs redis-server 7.0"]
+#[ignore = "long: 10 s, needs redis-server 7.0"]
 fn replicas_of_redis_follow() -> io::Result<()> {
     replicas_follow([&slotproof(), &Program::Redis])
 }
@@ -169,7 +169,7 @@ fn redis_cli_makes_replicas_and_reads_from_them() -> io::Result<()> {
 
 /// A master that gives away its last slot becomes a replica of the new owner, with its data.
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 15 s"]
 fn a_master_without_slots_copies_the_new_owner() -> io::Result<()> {
     let cluster = Cluster::start(3, &slotproof(), &["--enable-debug-command", "yes"], false)?;
     cluster.form_up_to(&[1000, 8000, 16384])?;

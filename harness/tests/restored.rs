@@ -292,7 +292,7 @@ fn with_old_backup(replicas: &Program, options: &[&str]) -> io::Result<(Cluster,
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 10 s"]
 fn a_backup_from_several_starts_ago_is_noticed() -> io::Result<()> {
     for options in [&APPEND_ONLY, &["--save", "3600 1"]] {
         let (cluster, replica) = with_old_backup(&slotproof(), options)?;

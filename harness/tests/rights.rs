@@ -241,7 +241,7 @@ fn audit_and_plan_need_the_listed_rights() -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 10 s"]
 fn a_hand_over_needs_the_listed_rights() -> io::Result<()> {
     Stage::new(&slotproof(), "slotproof")?.try_atomic()
 }

@@ -84,7 +84,7 @@ fn on_hosts(folder: &Path, words: &[&str]) -> Vec<Output> {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 15 s"]
 fn several_processes_have_the_results_of_one() {
     for (world, options) in [
         (ENDLESS, "--processes 1"),
@@ -179,7 +179,7 @@ fn one_of_three_processes_is_killed_and_the_search_is_resumed() -> io::Result<()
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 10 s"]
 fn exchangeable_nodes_and_larger_bottoms_survive_a_checkpoint() -> io::Result<()> {
     for world in ["fd-5-crash", ENDLESS] {
         let folder = tempfile::tempdir()?;

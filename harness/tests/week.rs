@@ -154,13 +154,13 @@ fn a_small_week_on_slotproof() -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "needs Valkey 9.1"]
+#[ignore = "long: 275 s, needs Valkey 9.1"]
 fn a_small_week_on_valkey() -> io::Result<()> {
     week(&valkey(), SMALL)
 }
 
 #[test]
-#[ignore = "needs Redis 8.8"]
+#[ignore = "long: 200 s, needs Redis 8.8"]
 fn a_small_week_on_redis() -> io::Result<()> {
     week(&redis_8(), SMALL)
 }

@@ -159,7 +159,7 @@ fn a_dump_shows_one_moment_whatever_is_written_meanwhile() {
 
 /// Large values are written in parts, and clients change them in between.
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 15 s"]
 fn a_dump_has_large_values_as_they_were() {
     let options = ["--enable-debug-command", "yes", "--repl-diskless-sync-delay", "0"];
     let server = TestServer::start(&[&options[..], &["--rdbcompression", "no"]].concat());
@@ -447,7 +447,7 @@ pub(crate) fn fill(client: &mut TestClient) {
 }
 
 #[test]
-#[ignore = "needs redis-server 7.0 and redis-cli 7.0"]
+#[ignore = "long: 15 s, needs redis-server 7.0 and redis-cli 7.0"]
 fn redis_loads_what_redis_cli_has_fetched() {
     for options in [
         &[][..],

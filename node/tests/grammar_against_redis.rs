@@ -223,7 +223,7 @@ fn with_short_scores(reply: Value, has_scores: bool) -> Value {
 }
 
 #[test]
-#[ignore = "needs redis-server, Redis 8.8 in SLOTPROOF_REDIS8 and Valkey 9.1 in SLOTPROOF_VALKEY"]
+#[ignore = "long: 30 s, needs redis-server, Redis 8.8 in SLOTPROOF_REDIS8 and Valkey 9.1 in SLOTPROOF_VALKEY"]
 fn requests_that_the_grammar_allows_are_answered_as_by_redis() {
     let seed = seed_or(1);
     let mut dice = Dice(seed);

@@ -45,7 +45,7 @@ fn digests_are_those_of_redis() {
 }
 
 #[test]
-#[ignore = "needs redis-server"]
+#[ignore = "long: 15 s, needs redis-server"]
 fn dumps_are_sent_and_loaded_in_every_way() {
     let mut dice = Dice(21);
     for diskless in ["yes", "no"] {

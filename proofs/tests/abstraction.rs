@@ -510,7 +510,7 @@ fn late_retries_only_leave_out_states() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 10 s"]
 fn larger_sets_of_gossip_are_repeated_deliveries() {
     let change = |s: &mut Scenario, sets: bool| {
         s.options.gossip_sets = sets;

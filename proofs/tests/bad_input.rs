@@ -66,7 +66,7 @@ fn changed_seeds_are_taken_or_refused() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 20 s"]
 fn many_changed_seeds_are_taken_or_refused() {
     change_seeds(100);
 }

@@ -41,7 +41,7 @@ fn reshard(entry: &str, from: &str, to: &str) -> io::Result<Output> {
 /// During a reshard, an operator replaces the target by its replica, and then the source. All slots
 /// must arrive, and each shard must have one master.
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 20 s"]
 fn a_reshard_goes_on_while_roles_change() -> io::Result<()> {
     let cluster = created([&slotproof(), &slotproof()])?;
     cluster.wait("all replicas have their data", replicas_have_data)?;
@@ -183,7 +183,7 @@ fn a_reshard_outlives_both_its_masters() -> io::Result<()> {
 
 /// A target with these rules does not hear that the source was replaced.
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 15 s"]
 fn a_reshard_with_the_rules_of_redis_outlives_its_source() -> io::Result<()> {
     a_reshard_outlives(&[End::Source], &with_rules_of_redis())
 }

@@ -131,7 +131,7 @@ fn a_node_with_the_rules_of_redis_is_not_promoted_by_old_votes() -> io::Result<(
 }
 
 #[test]
-#[ignore = "needs redis-server 7.0 and Redis 8.8"]
+#[ignore = "long: 15 s, needs redis-server 7.0 and Redis 8.8"]
 fn redis_is_not_promoted_by_old_votes() -> io::Result<()> {
     [Program::Redis, redis_8()].iter().try_for_each(old_votes_are_not_used)
 }
@@ -167,7 +167,7 @@ fn a_longer_node_timeout_ends_the_wait() -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "needs Valkey 9.1"]
+#[ignore = "long: 20 s, needs Valkey 9.1"]
 fn servers_without_old_votes_do_not_wait() -> io::Result<()> {
     [slotproof(), valkey()].iter().try_for_each(nothing_waits)
 }

@@ -8,7 +8,7 @@ use slotproof::lab::torture::{AnyFault, Plan, Strain, run_among};
 
 use crate::seed::seed_or;
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 20 s"]
 fn a_strained_node_confirms_only_what_it_keeps() -> io::Result<()> {
     let seed = seed_or(3);
     let plan = Plan { seed, time: Duration::MAX, rounds: 1, node_timeout_ms: 1000, faults: Vec::new() };

@@ -30,7 +30,7 @@ fn measures(against: &[&str], protocols: &[&str]) -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 10 s"]
 fn bench_measures_the_hand_over() -> io::Result<()> {
     let out = slotproof_says(&["bench", "--atomic", "--slots", "5001"])?;
     assert!(out.status.code() == Some(1) && out.stderr.contains("1 to 5000 slots"), "{}", out.text());

@@ -247,7 +247,7 @@ fn all_outputs_agree_on_generated_clusters_and_options() -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 10 s"]
 fn check_does_not_fail_for_the_untried_lines_of_a_plan() -> io::Result<()> {
     let plan = Case { followed: 0, ..Case::of(REDIS, "reshard --from A --to B --crashes 1") }.agrees()?;
     assert!(list(&plan["trials"]).any(|it| it["untried"][0].is_string()), "{plan}");

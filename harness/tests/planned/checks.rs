@@ -208,7 +208,7 @@ fn a_refused_check_is_unknown_and_not_safe() -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 15 s"]
 fn a_node_that_hides_its_rules_gets_the_weaker_ones() -> io::Result<()> {
     let denied = |_, request: &str| request.starts_with("CONFIG").then(|| "-NOPERM no\r\n".to_string());
     let (entry, _) = described_with(3, &[1], "slotproof_version:0.1.0\r\nmaster_link_status:up\r\n", denied)?;

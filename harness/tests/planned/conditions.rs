@@ -90,7 +90,7 @@ fn a_replica_without_a_file_is_named_before_it_is_promoted() -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 20 s"]
 fn the_files_of_a_replica_that_does_not_answer_are_not_trusted() -> io::Result<()> {
     let alone = Cluster::start(1, &slotproof(), &["--appendonly", "yes"], false)?;
     for is_silent in [false, true] {
@@ -133,7 +133,7 @@ fn the_file_of_a_node_that_joins_counts() -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 20 s"]
 fn a_failover_names_the_nodes_that_do_not_answer() -> io::Result<()> {
     for silent in [&[][..], &[1], &[5], &[1, 5]] {
         let (entry, _) = described_with(4, &[0, 1], OWN, move |node, request| match request {

@@ -57,7 +57,7 @@ fn the_condition_of_a_verdict_stands_below_it_also_with_sixteen_masters() -> io:
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 25 s"]
 fn each_risk_has_its_line() -> io::Result<()> {
     let info = "redis_version:7.0.15\r\naof_enabled:1\r\nmaster_link_status:up\r\n";
     let (entry, _) =

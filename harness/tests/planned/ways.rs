@@ -46,7 +46,7 @@ fn any_has(worlds: &[String], text: &str) -> bool {
 
 /// A target that ends after it has taken the slots comes back when the source accepts writes again (H03).
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 10 s"]
 fn each_way_has_its_own_risks_and_only_one_is_explored() -> io::Result<()> {
     for (infos, command) in [(&[VALKEY; 3], "MIGRATESLOTS"), (&[REDIS_8; 3], "MIGRATION IMPORT")] {
         let entry = masters(infos, |_, _| None)?;

@@ -169,7 +169,7 @@ fn saved_views_give_the_diagnosis_of_the_live_audit() -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "needs Valkey 9.1"]
+#[ignore = "long: 10 s, needs Valkey 9.1"]
 fn a_fault_that_views_do_not_show_causes_no_other_finding() -> io::Result<()> {
     side_by_side(&HIDDEN, |(kind, steps)| agrees(kind, steps).map(drop))
 }

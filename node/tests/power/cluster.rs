@@ -304,13 +304,13 @@ fn an_election_survives_power_failures() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 15 s"]
 fn a_handover_with_snapshots_survives_power_failures() {
     passes(handover(NO_FAULT, ("", false), 20, 3));
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 20 s"]
 fn a_late_handover_with_aof_survives_power_failures() {
     passes(handover(NO_FAULT, (AOF, true), 20, 3));
 }

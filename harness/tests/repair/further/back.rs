@@ -70,7 +70,7 @@ fn without_room(programs: &[Program]) -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 10 s"]
 fn a_move_to_a_full_target_is_taken_back() -> io::Result<()> {
     without_room(&ours())
 }
@@ -82,7 +82,7 @@ fn a_move_to_a_full_valkey_is_taken_back() -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "needs Redis 8.8"]
+#[ignore = "long: 10 s, needs Redis 8.8"]
 fn a_move_to_a_full_redis_8_is_taken_back() -> io::Result<()> {
     without_room(&vec![redis_8(); 3])
 }

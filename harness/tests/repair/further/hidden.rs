@@ -77,7 +77,7 @@ fn fix_finds_hidden_keys() -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "needs Redis 8.8"]
+#[ignore = "long: 15 s, needs Redis 8.8"]
 fn a_planned_repair_finds_hidden_keys() -> io::Result<()> {
     hidden_keys_come_back(|entry| {
         slotproof_says(&["plan", entry, "fix", "--yes", "--max-time", PLAN_LIMIT])?.success().map(drop)

@@ -275,7 +275,7 @@ fn philosophers_starve_on_the_shortest_way() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 10 s"]
 fn threads_share_wide_levels_and_change_nothing() {
     let properties = || {
         vec![

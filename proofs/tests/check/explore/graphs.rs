@@ -302,7 +302,7 @@ fn a_model_without_states_is_verified() {
 
 /// Neither a long chain nor a large cycle needs a deep stack.
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: 10 s"]
 fn depth_is_not_recursion() {
     let length = 300_000;
     let last = |to: Vec<Edge>| drawn((1..length).map(|next| vec![fair(next)]).chain([to]).collect());
