@@ -1,4 +1,4 @@
-//! Reads the files and directories that a user names, within limits. `docs/limits.md` lists them.
+//! Reads the files and directories that a user names, within limits. `docs/reference/limits.md` lists them.
 
 use std::collections::BTreeSet;
 use std::fs::File;

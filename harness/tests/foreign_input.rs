@@ -1,4 +1,4 @@
-//! Tests the limits of `docs/limits.md`, and that foreign text stays text.
+//! Tests the limits of `docs/reference/limits.md`, and that foreign text stays text.
 
 use std::fs;
 use std::io::{self, Write};

@@ -54,7 +54,7 @@ fn compare_picture(name: &str, drawn: &str) -> io::Result<()> {
 #[test]
 #[ignore = "needs Redis 8.8"]
 fn the_commands_of_the_tutorial_print_what_it_shows() -> io::Result<()> {
-    let (page, dir) = (fs::read_to_string(docs().join("tutorial.md"))?, workplace()?);
+    let (page, dir) = (fs::read_to_string(docs().join("start/tutorial.md"))?, workplace()?);
     let Program::Compatible(server) = redis_8() else { unreachable!("Redis is another server") };
     std::os::unix::fs::symlink(server.canonicalize()?, dir.path().join("redis-server"))?;
     fs::write(dir.path().join("stall.toml"), blocks(&page, "toml").next().expect("a world"))?;
@@ -73,7 +73,7 @@ fn the_picture_of_a_hand_over_is_current() -> io::Result<()> {
     let dir = workplace()?;
     fs::copy(docs().join("pictures/one-hand-over.toml"), dir.path().join("world.toml"))?;
     let steps = shell(dir.path(), "slotproof check world.toml --svg run.svg")?;
-    // docs/handover.md names these two steps.
+    // docs/design/handover.md names these two steps.
     assert_shows(&steps, "10  A reads REQUEST-PAUSE ... 15  B hears ACCEPTED");
     compare_picture("one-hand-over.svg", &fs::read_to_string(dir.path().join("run.svg"))?)
 }
@@ -81,7 +81,7 @@ fn the_picture_of_a_hand_over_is_current() -> io::Result<()> {
 #[test]
 #[ignore = "slow"]
 fn the_chart_has_the_figures_of_the_table_of_requests() -> io::Result<()> {
-    let page = fs::read_to_string(docs().join("performance.md"))?;
+    let page = fs::read_to_string(docs().join("server/performance.md"))?;
     let section = page.split("\n## ").find(|it| it.starts_with("Requests\n")).expect("the section");
     let lines = section.lines().filter_map(|line| line.strip_prefix('|'));
     let table: Vec<Vec<&str>> = lines.map(|line| line.split('|').map(str::trim).collect()).collect();

@@ -1,5 +1,5 @@
 //! Tests with an address that another node takes over. Two clusters must stay apart. One test shows
-//! what the rules of redis 7.0 accept anyway (docs/findings.md).
+//! what the rules of redis 7.0 accept anyway (docs/check/findings.md).
 
 use std::io;
 

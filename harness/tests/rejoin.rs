@@ -1,5 +1,5 @@
 //! Tests with real nodes of the hardened rules about one-sided knowledge and circles of replicas
-//! (H58 to H60 in `docs/hazards.md`).
+//! (H58 to H60 in `docs/reference/hazards.md`).
 
 use std::io;
 

@@ -1,4 +1,4 @@
-//! Runs each task with just the rights that docs/users.md lists for it, and then without each of them.
+//! Runs each task with just the rights that docs/server/users.md lists for it, and then without each of them.
 //!
 //! The user `default` keeps all rights, so that the test can look at the nodes.
 
@@ -12,7 +12,7 @@ use slotproof::lab::tools::{Output, run};
 
 use crate::support::{LIMIT, PLAN_LIMIT, redis_8, slotproof, tool, valkey};
 
-const PAGE: &str = include_str!("../../docs/users.md");
+const PAGE: &str = include_str!("../../docs/server/users.md");
 const PASSWORD: &str = "secret";
 
 const PLAN: &str = "plan FROM reshard --from FROM --to TO --crashes 0";

@@ -93,7 +93,7 @@ fn the_careless_script_of_the_tutorial_is_caught_and_the_careful_one_passes() ->
         let script = format!("cd \"$0\" || exit; PATH=\"$0:$PATH\"; {line}");
         run("sh", &["-c", &script, &dir.path().to_string_lossy()], "", LIMIT)
     };
-    let page = fs::read_to_string(docs().join("own-script.md"))?;
+    let page = fs::read_to_string(docs().join("operate/own-script.md"))?;
     let mut outputs = Vec::new();
     for (line, shown) in blocks(&page, "sh\n").zip(blocks(&page, "text\n")) {
         let out = shell(line)?;

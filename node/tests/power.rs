@@ -1,5 +1,5 @@
 //! The power fails after each operation on a file, and a real node starts from what is left
-//! (docs/internals/power.md).
+//! (docs/design/internals/power.md).
 
 mod cluster;
 mod data;

@@ -45,7 +45,7 @@ pub const NOT_SHOWN: [(&str, &str); 8] = [
     ),
     (
         "set_config_epoch",
-        "the only known bug was fixed in Redis 3.0.0: the current epoch stayed behind ([H32](../hazards.md#h32-set-config-epoch-leaves-the-current-epoch-behind)). \
+        "the only known bug was fixed in Redis 3.0.0: the current epoch stayed behind ([H32](hazards.md#h32-set-config-epoch-leaves-the-current-epoch-behind)). \
          The same test compares the answers with those of Redis",
     ),
 ];
@@ -201,9 +201,9 @@ pub fn of_switches() -> String {
 /// Returns tables of the switches in which the hardened rules differ from those of Redis 7.0.
 ///
 /// # Panics
-/// If one has no evidence, or names a hazard that `docs/hazards.md` does not have.
+/// If one has no evidence, or names a hazard that `docs/reference/hazards.md` does not have.
 pub fn of_hardened() -> String {
-    let page = read("docs/hazards.md");
+    let page = read("docs/reference/hazards.md");
     let hazard = |id: &&str| {
         let mut headings = page.lines().filter_map(|line| line.strip_prefix("## "));
         let heading =
@@ -211,7 +211,7 @@ pub fn of_hardened() -> String {
         let kept = heading.chars().filter(|c| c.is_alphanumeric() || " -_".contains(*c));
         let title = &heading[id.len() + 1..];
         format!(
-            "[{title} ({id})](../hazards.md#{})",
+            "[{title} ({id})](hazards.md#{})",
             kept.collect::<String>().to_lowercase().replace(' ', "-")
         )
     };

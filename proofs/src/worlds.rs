@@ -136,7 +136,7 @@ fn legend(table: &str) -> String {
     let words = BTreeSet::from_iter(table.split(|c: char| !c.is_ascii_alphanumeric()));
     let used = MEANINGS.iter().filter(|(code, _)| words.contains(code));
     let items = Vec::from_iter(used.map(|(code, _)| format!("- {}\n", property_in_words(code))));
-    format!("The table names these [properties](../properties.md) by their codes:\n\n{}", items.concat())
+    format!("The table names these [properties](properties.md) by their codes:\n\n{}", items.concat())
 }
 
 fn joined<T, const N: usize>(first: [T; 9], second: [T; 4]) -> [T; N] {

@@ -45,13 +45,13 @@ const SEARCHED: &[(&str, Change, &str)] = &[
 /// Returns the worlds that are said to survive a hazard: by its remedy, by the word "survives" in the
 /// manual, as a twin, or because they are named with a hazard and do not show it.
 fn survivors() -> Vec<Scenario> {
-    let hazards = pages::read("docs/hazards.md");
+    let hazards = pages::read("docs/reference/hazards.md");
     let remedies: String = hazards.split("\n## ").filter_map(|it| it.split("**Fixed by**").nth(1)).collect();
     let pages = files_below(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs").as_ref(), "md");
     let manual: String = pages.iter().map(|page| std::fs::read_to_string(page).expect("a page")).collect();
     let praised = Vec::from_iter(manual.split("[survives]").skip(1));
     let survives = |s: &Scenario| {
-        let link = format!("(reference/worlds.md#{})", s.name);
+        let link = format!("(worlds.md#{})", s.name);
         let has_number = s.about.as_bytes().windows(2).any(|it| it[0] == b'H' && it[1].is_ascii_digit());
         let shows_it = s.expect.values().any(|it| *it == Expect::Violated)
             || s.never.iter().any(|it| it.expect.0 == Expect::Violated)

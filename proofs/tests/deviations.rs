@@ -4,7 +4,7 @@ use slotproof_model::check::scenario::{Deviation, Scenario};
 use slotproof_model::check::world::World;
 use slotproof_proofs::{built_in, pages};
 
-const PAGE: &str = "docs/compatibility.md";
+const PAGE: &str = "docs/server/compatibility.md";
 const PAUSED_MASTER: &str = "whether a paused master crashes when it loses a slot";
 
 /// Each deviation with a world that can meet it, and the lines of a script that this world needs for that.

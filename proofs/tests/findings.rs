@@ -1,4 +1,4 @@
-//! Claim: the checker finds the problems in `docs/findings.md` that are not listed hazards, with
+//! Claim: the checker finds the problems in `docs/check/findings.md` that are not listed hazards, with
 //! these shortest counterexamples.
 
 use slotproof_proofs::{built_in, explore, found};

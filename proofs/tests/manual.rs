@@ -64,7 +64,7 @@ fn the_readme_leads_to_the_index_and_that_lists_each_page() {
     let index = read(&root().join("docs/README.md"));
     let readme = read(&root().join("README.md"));
     assert!(links(&readme).contains(&"docs/README.md"));
-    for folder in ["docs", "docs/internals", "docs/reference"] {
+    for folder in ["docs", "docs/design/internals", "docs/reference"] {
         let pages = files_below(&root().join(folder), "md");
         for page in pages.iter().filter(|page| page.parent() == Some(&root().join(folder))) {
             let link = format!("{folder}/{}", page.file_name().expect("a file").to_string_lossy());
@@ -79,7 +79,7 @@ fn the_readme_leads_to_the_index_and_that_lists_each_page() {
 
 #[test]
 fn the_index_of_hazards_lists_each_one() {
-    let page = read(&root().join("docs/hazards.md"));
+    let page = read(&root().join("docs/reference/hazards.md"));
     for title in page.lines().filter_map(|line| line.strip_prefix("## H")) {
         assert!(page.contains(&format!("\n- [H{title}](#")), "the index of hazards.md lacks H{title}");
     }

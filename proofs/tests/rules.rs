@@ -218,7 +218,7 @@ fn servers_have_the_switches_of_their_versions() {
 
 #[test]
 fn the_page_of_each_bug_names_its_product_and_versions() {
-    let hazards = pages::read("docs/hazards.md");
+    let hazards = pages::read("docs/reference/hazards.md");
     for bug in KnownBug::ALL {
         let heading = format!("{} ", bug.hazard);
         let page = hazards.split("\n## ").find(|page| page.starts_with(&heading)).expect("a page");
@@ -235,7 +235,7 @@ fn the_page_of_each_bug_names_its_product_and_versions() {
 
 #[test]
 fn each_hazard_of_some_versions_is_a_known_bug() {
-    let hazards = pages::read("docs/hazards.md");
+    let hazards = pages::read("docs/reference/hazards.md");
     let unlisted = hazards.split("\n## ").filter_map(|page| {
         let (name, affected) =
             (page.split(' ').next()?, page.lines().find(|it| it.contains("**Affected**"))?);

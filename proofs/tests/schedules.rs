@@ -89,7 +89,7 @@ fn missed(schedules: u8) -> (Vec<String>, usize) {
     (names, scenarios.len())
 }
 
-/// `docs/scenarios.md` has these figures.
+/// `docs/check/scenarios.md` has these figures.
 #[test]
 #[ignore = "long: 60 s"]
 fn schedules_find_the_seeded_faults_of_the_hand_over() {

@@ -9,8 +9,8 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-const LIBRARY: &str = include_str!("../../docs/library.md");
-const OWN_RULE: &str = include_str!("../../docs/own-rule.md");
+const LIBRARY: &str = include_str!("../../docs/check/library.md");
+const OWN_RULE: &str = include_str!("../../docs/check/own-rule.md");
 
 /// Returns the blocks of a page that are in one language, as a reader pastes them into a file.
 fn pasted(page: &str, language: &str) -> String {

@@ -18,7 +18,7 @@ fn tables_of_commands_are_current() {
 fn tables_of_conditions_are_current() {
     let lines =
         questions::all_names().into_iter().map(|(usage, text)| [format!("`{usage}`"), text.to_string()]);
-    compare("docs/scenarios.md", &[("conditions", table(["name", "meaning"], lines))]);
+    compare("docs/check/scenarios.md", &[("conditions", table(["name", "meaning"], lines))]);
 }
 
 #[test]

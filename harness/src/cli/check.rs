@@ -438,7 +438,7 @@ fn advise(scenario: &Scenario) {
         [] => {
             "  The file has every key that makes such a world smaller. It could only have fewer nodes, clients or faults"
         }
-        _ => "  A smaller world ends sooner. docs/scenarios.md explains what this file does not have yet:",
+        _ => "  A smaller world ends sooner. docs/check/scenarios.md explains what this file does not have yet:",
     });
     advice.iter().for_each(|change| out::line(format_args!("    {change}")));
     if let Some(name) = scenario.similar_built_in() {

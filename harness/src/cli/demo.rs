@@ -139,7 +139,7 @@ fn all(args: &Demo) -> Result<bool, Box<dyn std::error::Error>> {
     let tool = if std::env::var_os("CARGO").is_some() { "cargo run -p slotproof --" } else { "slotproof" };
     out::line(format_args!("To read about a code such as (L3), run: {tool} explain L3"));
     out::line(format_args!("To see the steps that lose the key k, run: {tool} check abort-during-ask"));
-    out::line("Then follow docs/tutorial.md, which finds a lost write in Redis 8.8 and checks a fix.");
+    out::line("Then follow docs/start/tutorial.md, which finds a lost write in Redis 8.8 and checks a fix.");
     Ok(good)
 }
 

@@ -22,9 +22,9 @@ use slotproof_model::rules::Need;
 use super::out;
 use evidence::troubles;
 
-const PROPERTIES: &str = include_str!("../../manual/properties.md");
-const HAZARDS: &str = include_str!("../../manual/hazards.md");
-const FINDINGS: &str = include_str!("../../manual/findings.md");
+const PROPERTIES: &str = include_str!("../../manual/reference/properties.md");
+const HAZARDS: &str = include_str!("../../manual/reference/hazards.md");
+const FINDINGS: &str = include_str!("../../manual/check/findings.md");
 const WORLDS: &str = include_str!("../../manual/reference/worlds.md");
 
 const REDIS: &str = "\
@@ -37,7 +37,7 @@ const VALKEY: &str = "\
 The rules of Valkey 9.1.0, with their known bugs and its atomic migration.
 Another release has a name with three numbers, such as valkey_8_0_2.";
 const HARDENED: &str = "\
-The rules of Redis 7.0.15, with fixes for known bugs. docs/hardened.md says which bugs they prevent.
+The rules of Redis 7.0.15, with fixes for known bugs. docs/design/hardened.md says which bugs they prevent.
 A Slotproof node follows them by default. It can share a cluster with nodes of Redis.";
 
 /// The greatest number of similar words that are suggested for an unknown one.
@@ -643,7 +643,7 @@ mod tests {
         }
         assert!(found.len() > 200 && used.len() > 50, "{} files name {used:?}", found.len());
         let missing: Vec<&String> = used.iter().filter(|n| numbered(n).is_none()).collect();
-        assert!(missing.is_empty(), "used, but not in docs/properties.md or docs/hazards.md: {missing:?}");
+        assert!(missing.is_empty(), "used, but not in docs/reference/properties.md or docs/reference/hazards.md: {missing:?}");
     }
 
     fn is_judged_if_named(code: &str) -> bool {

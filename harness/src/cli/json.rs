@@ -12,7 +12,7 @@ use super::out;
 /// The least time between two lines of progress.
 const PROGRESS_PERIOD: Duration = Duration::from_secs(1);
 
-/// A line of the output. `docs/json.md` says which events have which fields.
+/// A line of the output. `docs/reference/json.md` says which events have which fields.
 #[derive(Default, Serialize)]
 struct JsonLine<'a> {
     #[serde(flatten)]

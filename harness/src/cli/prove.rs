@@ -113,7 +113,7 @@ fn prove(args: &Prove) -> io::Result<bool> {
     out::line(
         "After the proposal the keys are as safe as the target's shard makes them: a shard without files loses them in a crash.",
     );
-    out::line("docs/handover.md has all assumptions, and what is not proved.");
+    out::line("docs/design/handover.md has all assumptions, and what is not proved.");
     Ok(true)
 }
 

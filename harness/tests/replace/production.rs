@@ -28,8 +28,8 @@ fn a_cluster_of_redis_8_becomes_one_of_slotproof() -> io::Result<()> {
     becomes_slotproof(&redis_8(), "redis")
 }
 
-const USERS_PAGE: &str = include_str!("../../../docs/users.md");
-const REPLACING_PAGE: &str = include_str!("../../../docs/replacing.md");
+const USERS_PAGE: &str = include_str!("../../../docs/server/users.md");
+const REPLACING_PAGE: &str = include_str!("../../../docs/operate/replacing.md");
 /// The risks of nodes on one machine, and of the old servers.
 const RISKS: &str = "shard-on-one-host,majority-on-one-host,known-bug";
 

@@ -1,5 +1,5 @@
 //! The limits on what the checker reads. Input beyond one of them is refused before any other work.
-//! `docs/limits.md` lists them.
+//! `docs/reference/limits.md` lists them.
 
 /// The greatest size of a scenario file, in bytes.
 pub const MAX_WORLD_BYTES: usize = 1 << 20;

@@ -1,5 +1,5 @@
 //! What each property means, in a few words. All outputs put these words before a code such as S6.
-//! `docs/properties.md` has the exact definitions.
+//! `docs/reference/properties.md` has the exact definitions.
 
 /// Each code with a clause that is true if the property holds. A clause has no punctuation, because
 /// lists and stored counterexamples are split at that.

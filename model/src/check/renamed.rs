@@ -1,4 +1,4 @@
-//! Methods under the names that they had in earlier releases. `docs/upgrading.md` lists them.
+//! Methods under the names that they had in earlier releases. `docs/server/upgrading.md` lists them.
 
 use stateright::Model;
 

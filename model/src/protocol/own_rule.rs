@@ -22,7 +22,7 @@ use crate::types::slot::Slot;
 const OWN_MESSAGE: [u8; 8] = *b"own-rule";
 
 /// A rule of your own. It gets the inputs of a node in place of the built-in rules, and calls these
-/// as it sees fit. `docs/own-rule.md` is the manual, and the example `own_rule` shows a whole check.
+/// as it sees fit. `docs/check/own-rule.md` is the manual, and the example `own_rule` shows a whole check.
 ///
 /// A rule does not get the inputs that worlds leave out or replace: [`Input::HeartbeatDue`],
 /// [`Input::LinkUp`], [`Input::Publish`], [`Input::Reconfigured`] and [`Input::ReplicaJoined`].

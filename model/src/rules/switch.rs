@@ -149,7 +149,7 @@ macro_rules! switches {
             }
 
             /// The rules of Redis 7.0.15, with fixes for known problems. Nodes with these rules can
-            /// be in one cluster with nodes of Redis. `docs/hardened.md` lists the differences.
+            /// be in one cluster with nodes of Redis. `docs/design/hardened.md` lists the differences.
             pub const fn hardened() -> Self {
                 let further_switches = super::switch::FurtherSwitches(());
                 Self { $($($name: cell!(value $hardened),)+)+ further_switches }

@@ -155,7 +155,7 @@ pub(super) const fn valkey_between(from: Version, until: Version) -> Releases {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct KnownBug {
-    /// Its number in `docs/hazards.md`.
+    /// Its number in `docs/reference/hazards.md`.
     pub hazard: &'static str,
     /// The server that has it.
     pub product: Product,

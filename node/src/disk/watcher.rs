@@ -1,4 +1,4 @@
-//! Lets a test record each operation, and make it fail (docs/internals/power.md).
+//! Lets a test record each operation, and make it fail (docs/design/internals/power.md).
 
 use std::ffi::OsString;
 use std::io::{self, Read, Write};

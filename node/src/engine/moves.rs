@@ -2,7 +2,7 @@
 //! of whole slots. The cluster drives the jobs, and `imports.rs` executes the stream of an import.
 //!
 //! Replicas and the append-only file get a notice or a deleted slot as a PING with a text. Redis
-//! and earlier releases execute such a request without an effect (docs/formats.md).
+//! and earlier releases execute such a request without an effect (docs/reference/formats.md).
 
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;

@@ -1,5 +1,5 @@
 //! The version of what only Slotproof stores: `nodes.conf.durable`, `nodes.conf.reports`, and its
-//! own fields in RDB files and annotations in append-only files (docs/formats.md).
+//! own fields in RDB files and annotations in append-only files (docs/reference/formats.md).
 //!
 //! A file without a number has version 1. Each number stands where Redis, and nodes that know of no
 //! numbers, skip it.

@@ -78,7 +78,7 @@ fn compare(program: OsString, further_users: &[&str]) {
         theirs.send_raw(dry_runs.as_bytes());
         for rules in &users {
             let (mine, peers) = (ours.reply(), theirs.reply());
-            // docs/users.md lists these cases, in which a node allows less.
+            // docs/server/users.md lists these cases, in which a node allows less.
             let is_stricter = match command.full_name {
                 "wait" => rules.contains("@blocking"),
                 "hgetex" => rules.contains("%R~"),

@@ -100,7 +100,7 @@ fn the_manual_lists_exactly_what_is_missing() {
         rests.any(|rest| rest.split(' ').any(|word| word == option))
     };
     let mut missing: Vec<&Feature> = common.difference(&ours).filter(|it| !is_shown(it)).collect();
-    let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/compatibility.md"));
+    let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/server/compatibility.md"));
     let manual = manual.expect("the manual");
     let table = manual
         .lines()
@@ -111,9 +111,9 @@ fn the_manual_lists_exactly_what_is_missing() {
         missing.retain(|(name, _)| {
             listed.strip_suffix('*').map_or(name != listed, |start| !name.starts_with(start))
         });
-        assert!(missing.len() < before, "docs/compatibility.md lists {listed}, which is not missing");
+        assert!(missing.len() < before, "docs/server/compatibility.md lists {listed}, which is not missing");
     }
-    assert!(missing.is_empty(), "docs/compatibility.md gives no reason for {missing:?}");
+    assert!(missing.is_empty(), "docs/server/compatibility.md gives no reason for {missing:?}");
 }
 
 #[test]

@@ -417,7 +417,7 @@ mod tests {
         assert_eq!(Kind::ALL.last(), Some(&Kind::KnownBug));
         assert!(Kind::ALL.into_iter().all(|kind| Kind::named(kind.about().name) == Some(kind)));
         assert_eq!(Kind::named("nothing"), None);
-        let page = include_str!("../../../manual/audit.md");
+        let page = include_str!("../../../manual/operate/audit.md");
         assert!(kinds().iter().all(|about| page.contains(&format!("`{}`", about.name))));
     }
 }

@@ -4,7 +4,7 @@
 use slotproof_model::rules::KnownBug;
 
 /// The page whose headings name the hazards.
-const HAZARDS: &str = include_str!("../../../manual/hazards.md");
+const HAZARDS: &str = include_str!("../../../manual/reference/hazards.md");
 
 /// Returns the title of a bug's hazard, and then its code and the first version without the bug.
 pub(super) fn known_bug(bug: &KnownBug) -> String {

@@ -79,7 +79,7 @@ mod tests {
 
     #[test]
     fn the_manual_has_each_kind_in_the_row_of_its_severity() {
-        let page = include_str!("../../../manual/audit.md");
+        let page = include_str!("../../../manual/operate/audit.md");
         for about in kinds() {
             let row = page.lines().find(|line| line.starts_with(&format!("| `{}` |", about.severity())));
             assert!(row.is_some_and(|row| row.contains(&format!("`{}`", about.name))), "{}", about.name);

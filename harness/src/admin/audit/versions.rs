@@ -1,4 +1,4 @@
-//! Reports known bugs of the server versions that the nodes run. docs/hazards.md describes them.
+//! Reports known bugs of the server versions that the nodes run. docs/reference/hazards.md describes them.
 
 use std::collections::BTreeMap;
 

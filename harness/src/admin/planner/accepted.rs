@@ -132,7 +132,7 @@ mod tests {
         for (risk, name) in NAMES {
             let accepted: AcceptedRisks = name.parse().expect("a name");
             assert!(accepted.has(risk) && accepted.to_string() == name);
-            assert!(include_str!("../../../manual/plan.md").contains(&format!("\n| `{name}` |")), "{name}");
+            assert!(include_str!("../../../manual/operate/plan.md").contains(&format!("\n| `{name}` |")), "{name}");
         }
         assert!(["", "all", "users,"].iter().all(|names| names.parse::<AcceptedRisks>().is_err()));
     }

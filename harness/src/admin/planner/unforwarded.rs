@@ -1,5 +1,5 @@
 //! Finds commands that the source of a move acknowledges and does not send to the target.
-//! No world has such commands, so the counters of the real sources decide. `docs/findings.md` describes
+//! No world has such commands, so the counters of the real sources decide. `docs/check/findings.md` describes
 //! the faults.
 
 use std::collections::BTreeSet;

@@ -1,8 +1,8 @@
-//! The words of `docs/glossary.md`, as `slotproof explain` looks them up.
+//! The words of `docs/start/glossary.md`, as `slotproof explain` looks them up.
 
 use super::{plain, sections};
 
-const GLOSSARY: &str = include_str!("../../../manual/glossary.md");
+const GLOSSARY: &str = include_str!("../../../manual/start/glossary.md");
 
 /// A row of one of the glossary's tables.
 struct Row {
@@ -44,7 +44,7 @@ pub(super) fn terms() -> Vec<String> {
 pub(super) fn explain(subject: &str) -> Option<String> {
     let found = rows().filter(|row| row.names().any(|term| is_form_of(subject, term)));
     let texts = Vec::from_iter(found.map(|Row { section, terms, meaning }| {
-        format!("{terms} (docs/glossary.md, \"{section}\")\n    {}\n", meaning.replace('*', ""))
+        format!("{terms} (docs/start/glossary.md, \"{section}\")\n    {}\n", meaning.replace('*', ""))
     }));
     (!texts.is_empty()).then(|| texts.join("\n"))
 }
@@ -114,6 +114,6 @@ mod tests {
     #[test]
     fn a_word_that_is_also_a_key_has_both_meanings() {
         let text = explain_any("crashes").expect("a word and a key");
-        assert!(text.starts_with("crash (docs/glossary.md") && text.contains("in [faults]"), "{text}");
+        assert!(text.starts_with("crash (docs/start/glossary.md") && text.contains("in [faults]"), "{text}");
     }
 }

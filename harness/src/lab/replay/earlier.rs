@@ -30,7 +30,7 @@ pub fn departure_with_advice(departure: &Departure, scenario: &Scenario) -> Stri
     let rules = &scenario.rules;
     format!(
         "{departure}\n\nThe replay has used the rules {rules}. If `slotproof check` had others, name them with --rules.\n\
-         {cause} (docs/upgrading.md).\n\
+         {cause} (docs/server/upgrading.md).\n\
          Replay the file with that release, or run `slotproof check` on its world for a current counterexample."
     )
 }

@@ -1,4 +1,4 @@
-//! What the core does under all rules, and real servers do not. `docs/compatibility.md` shows this table.
+//! What the core does under all rules, and real servers do not. `docs/server/compatibility.md` shows this table.
 //!
 //! The conditions read only the file of a world. So they may name a deviation that no run meets.
 

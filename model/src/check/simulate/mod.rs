@@ -1,6 +1,6 @@
 //! The core in simulated time: up to a thousand nodes with real timers, on a network with delays, losses
 //! and zones. A search tries all orders of a few events. A simulation draws some long runs, checks the
-//! properties in them, and measures how long things take. `docs/simulate.md` is the manual.
+//! properties in them, and measures how long things take. `docs/check/simulate.md` is the manual.
 //!
 //! **A seed repeats its run.** No clock, thread or hash order decides anything.
 //!

@@ -1,4 +1,4 @@
-//! The proof of the hand-over. `docs/proof.md` explains the method.
+//! The proof of the hand-over. `docs/design/proof.md` explains the method.
 //!
 //! The specification is written once, in `job.spec` and `claims.spec`, and read in four ways.
 //!

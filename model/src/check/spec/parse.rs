@@ -1,4 +1,4 @@
-//! Reads the text of a specification. `docs/proof.md` explains its words.
+//! Reads the text of a specification. `docs/design/proof.md` explains its words.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -1,5 +1,5 @@
 //! The hand-over: an atomic migration whose end a majority decides (switch `hands_over`).
-//! `docs/handover.md` explains why it is safe.
+//! `docs/design/handover.md` explains why it is safe.
 //!
 //! | file | what it holds |
 //! |---|---|

@@ -1,5 +1,5 @@
 //! The fault `taken_addresses`: a new, empty node gets the address of a node that is down (hazards
-//! H55 and H56 in `docs/hazards.md`).
+//! H55 and H56 in `docs/reference/hazards.md`).
 //!
 //! The new node has no place in the state. It knows no other node, so only a MEET would change it,
 //! and a world with this fault has none. It answers each PING with the same header.

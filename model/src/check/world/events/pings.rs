@@ -1,4 +1,4 @@
-//! Lost PINGs on a connection that stays open (hazard H39 in `docs/hazards.md`). From then on the
+//! Lost PINGs on a connection that stays open (hazard H39 in `docs/reference/hazards.md`). From then on the
 //! connection carries neither PING nor PONG, until its owner closes it.
 
 use super::faults::OVER;

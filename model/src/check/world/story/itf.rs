@@ -1,4 +1,4 @@
-//! Writes a run in the Informal Trace Format (ITF) of Apalache and Quint. `docs/scenarios.md` lists the
+//! Writes a run in the Informal Trace Format (ITF) of Apalache and Quint. `docs/check/scenarios.md` lists the
 //! variables. Each has one type in all states, so the empty text stands for "no node".
 
 use std::collections::BTreeMap;
