@@ -29,7 +29,7 @@ fn a_cluster_of_redis_8_becomes_one_of_slotproof() -> io::Result<()> {
 }
 
 const USERS_PAGE: &str = include_str!("../../../docs/server/users.md");
-const REPLACING_PAGE: &str = include_str!("../../../docs/operate/replacing.md");
+const REPLACING_PAGE: &str = include_str!("../../../docs/operate/operating.md");
 /// The risks of nodes on one machine, and of the old servers.
 const RISKS: &str = "shard-on-one-host,majority-on-one-host,known-bug";
 
