@@ -56,7 +56,7 @@ fn tables_of_assumptions_are_current() {
     };
     let columns = ["assumption", "meaning", "named in a world with", "dropped by"];
     pages::compare(
-        "docs/start/guarantees.md",
+        "docs/design/verification.md",
         &[("assumptions", pages::table(columns, Assumption::ALL.iter().map(row)))],
     );
 }

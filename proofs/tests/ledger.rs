@@ -620,7 +620,9 @@ fn links_to_counterexamples_lead_somewhere() {
         counterexamples::broken_links("see [a](counterexamples/no-such-world) and [b](x.md)"),
         ["counterexamples/no-such-world"]
     );
-    for page in ["reference/hazards", "check/findings", "design/hardened", "reference/worlds", "reference/rules"] {
+    for page in
+        ["reference/hazards", "check/findings", "design/hardened", "reference/worlds", "reference/rules"]
+    {
         let text = pages::read(&format!("docs/{page}.md"));
         assert_eq!(counterexamples::broken_links(&text), [""; 0], "docs/{page}.md");
     }
@@ -688,7 +690,7 @@ fn every_built_in_scenario_is_in_the_ledger() {
 
 #[test]
 fn tables_of_worlds_are_current() {
-    pages::compare("docs/start/guarantees.md", &[("worlds", worlds::by_family(&at_own_bounds()))]);
+    pages::compare("docs/design/verification.md", &[("worlds", worlds::by_family(&at_own_bounds()))]);
     pages::compare("docs/check/scenarios.md", &[("classes", worlds::options_by_class())]);
     let legend = format!("```\n{LEGEND}\n```");
     let parts = [("legend", legend), ("index", counterexamples::index(&at_own_bounds()))];

@@ -116,7 +116,7 @@ fn counterexamples_of_all_other_worlds() {
 #[test]
 fn findings_have_the_counterexamples_of_their_worlds() {
     let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs");
-    let page = fs::read_to_string(docs.join("findings.md")).expect("docs/check/findings.md");
+    let page = fs::read_to_string(docs.join("check/findings.md")).expect("docs/check/findings.md");
     let mut compared = 0;
     for finding in
         fs::read_dir(docs.join("findings")).expect("docs/findings").map(|e| e.expect("an entry").path())
@@ -125,7 +125,10 @@ fn findings_have_the_counterexamples_of_their_worlds() {
             continue;
         }
         let name = finding.file_name().expect("a name").to_string_lossy().into_owned();
-        assert!(page.contains(&format!("(../findings/{name}/README.md)")), "findings.md does not name {name}");
+        assert!(
+            page.contains(&format!("(../findings/{name}/README.md)")),
+            "findings.md does not name {name}"
+        );
         let Ok(text) = fs::read_to_string(finding.join("counterexample.txt")) else {
             assert!(finding.join("repeat.sh").exists(), "{name} has no counterexample and no script");
             continue;

@@ -79,7 +79,7 @@ fn a_refused_setslot_takes_no_slot() {
     assert!(!reaches(&world, "operator(1).stopped && B.claims(1)"));
 }
 
-/// This is an assumption of `docs/start/guarantees.md`: a stall of more than the node timeout and a crash are
+/// This is an assumption of `docs/design/verification.md`: a stall of more than the node timeout and a crash are
 /// two failures.
 #[test]
 #[ignore = "slow"]

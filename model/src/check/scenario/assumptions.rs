@@ -1,5 +1,5 @@
 //! What each world assumes of its environment unless its file says otherwise. A verdict names the
-//! assumptions that apply, and `docs/start/guarantees.md` shows this table. The assumptions that a file
+//! assumptions that apply, and `docs/design/verification.md` shows this table. The assumptions that a file
 //! adds by its options are in `classes.rs`.
 
 use std::fmt;

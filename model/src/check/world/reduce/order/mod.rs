@@ -1,4 +1,4 @@
-//! The partial-order reduction. `docs/design/partial-order.md` argues why it keeps the verdicts.
+//! The partial-order reduction. `docs/design/internals/partial-order.md` argues why it keeps the verdicts.
 //!
 //! A message is *inert* if its arrival changes no node, now or later. That arrival commutes with the steps of
 //! all nodes, and no property sees it. So it is explored in one order only: at once.
