@@ -1,9 +1,25 @@
-//! Claim: the links of the manual lead somewhere, and its index leads to each of its pages.
+//! Claim: the links of the manual lead somewhere, and its table of contents lists each of its pages.
 
 use std::fs::read_to_string;
 use std::path::{Path, PathBuf};
 
 use crate::files_below;
+
+/// Released commands print these pages as `docs/NAME.md`, so a symbolic link stays there.
+const NAMED_BY_RELEASES: [&str; 12] = [
+    "check/findings.md",
+    "check/own-rule.md",
+    "check/scenarios.md",
+    "design/handover.md",
+    "design/hardened.md",
+    "operate/operating.md",
+    "reference/hazards.md",
+    "reference/properties.md",
+    "reference/rules.md",
+    "server/upgrading.md",
+    "start/glossary.md",
+    "start/tutorial.md",
+];
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
@@ -11,6 +27,13 @@ fn root() -> PathBuf {
 
 fn read(page: &Path) -> String {
     read_to_string(page).unwrap_or_else(|error| panic!("{}: {error}", page.display()))
+}
+
+/// Returns the pages below `docs`. A symbolic link is only another name of a page.
+fn pages() -> Vec<PathBuf> {
+    let mut pages = files_below(&root().join("docs"), "md");
+    pages.retain(|page| !page.is_symlink());
+    pages
 }
 
 /// Returns the lines of a page that are not in a block of code.
@@ -39,7 +62,7 @@ fn has_anchor(page: &str, anchor: &str) -> bool {
 
 #[test]
 fn links_lead_somewhere() {
-    let mut pages = files_below(&root().join("docs"), "md");
+    let mut pages = pages();
     pages.extend(
         ["README", "ARCHITECTURE", "CONTRIBUTING", "CHANGELOG", "SECURITY", "proofs/README"]
             .map(|name| root().join(format!("{name}.md"))),
@@ -49,7 +72,9 @@ fn links_lead_somewhere() {
         for link in links(&read(&page)) {
             let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
             let target = if file.is_empty() { page.clone() } else { page.with_file_name(file) };
-            if !target.exists() || !(anchor.is_empty() || has_anchor(&read(&target), anchor)) {
+            // The relative links of a page do not work under its other name.
+            let is_there = target.exists() && !target.is_symlink();
+            if !is_there || !(anchor.is_empty() || has_anchor(&read(&target), anchor)) {
                 broken.push(format!("{}: {link}", page.display()));
             }
             checked += 1;
@@ -60,20 +85,24 @@ fn links_lead_somewhere() {
 }
 
 #[test]
-fn the_readme_leads_to_the_index_and_that_lists_each_page() {
-    let index = read(&root().join("docs/README.md"));
-    let readme = read(&root().join("README.md"));
-    assert!(links(&readme).contains(&"docs/README.md"));
-    for folder in ["docs", "docs/design/internals", "docs/reference"] {
-        let pages = files_below(&root().join(folder), "md");
-        for page in pages.iter().filter(|page| page.parent() == Some(&root().join(folder))) {
-            let link = format!("{folder}/{}", page.file_name().expect("a file").to_string_lossy());
-            let link = link.trim_start_matches("docs/");
-            assert!(
-                link == "README.md" || links(&index).contains(&link),
-                "docs/README.md has no link to {link}"
-            );
-        }
+fn the_readme_leads_to_the_contents_and_those_list_each_page_once() {
+    assert!(links(&read(&root().join("README.md"))).contains(&"docs/README.md"));
+    assert!(links(&read(&root().join("docs/README.md"))).contains(&"SUMMARY.md"));
+    let contents = read(&root().join("docs/SUMMARY.md"));
+    let listed = Vec::from_iter(links(&contents).into_iter().map(|link| root().join("docs").join(link)));
+    for page in pages() {
+        let times = listed.iter().filter(|it| **it == page).count();
+        assert_eq!(times, 1, "docs/SUMMARY.md must list {} once", page.display());
+    }
+}
+
+#[test]
+fn the_paths_that_released_commands_print_lead_to_their_pages() {
+    for page in NAMED_BY_RELEASES {
+        let name = Path::new(page).file_name().expect("a name");
+        let (old, new) = (root().join("docs").join(name), root().join("docs").join(page));
+        assert!(old.is_symlink(), "{} must be a symbolic link", old.display());
+        assert_eq!(read(&old), read(&new), "{}", old.display());
     }
 }
 

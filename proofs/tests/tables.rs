@@ -101,7 +101,8 @@ fn command(c: &Command) -> [String; 6] {
         spec.flags.to_string(),
         keys,
         spec.since.to_string(),
-        spec.summary.to_string(),
+        // Markdown would take a placeholder such as <key> for HTML, and hide it.
+        spec.summary.replace('<', "\\<"),
     ]
 }
 
