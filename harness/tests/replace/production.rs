@@ -29,7 +29,6 @@ fn a_cluster_of_redis_8_becomes_one_of_slotproof() -> io::Result<()> {
 }
 
 const USERS_PAGE: &str = include_str!("../../../docs/server/users.md");
-const REPLACING_PAGE: &str = include_str!("../../../docs/operate/operating.md");
 /// The risks of nodes on one machine, and of the old servers.
 const RISKS: &str = "shard-on-one-host,majority-on-one-host,known-bug";
 
@@ -53,7 +52,7 @@ fn users(servers: &[&str]) -> String {
         ("app", "~{*}:* +@all -@dangerous".into()),
         ("auditor", listed(&["audit"])),
         ("resharder", listed(&["plan", "each change", "reshard by hand-over", "reshard key by key"])),
-        ("replacer", rights(REPLACING_PAGE, &["Permissions"], servers)),
+        ("replacer", listed(&["replace"])),
         ("replica", listed(&["replica", "migration"])),
     ];
     let lines = users.map(|(name, rights)| format!("user {name} on >{name} {rights}\n"));

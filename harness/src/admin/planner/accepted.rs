@@ -132,7 +132,8 @@ mod tests {
         for (risk, name) in NAMES {
             let accepted: AcceptedRisks = name.parse().expect("a name");
             assert!(accepted.has(risk) && accepted.to_string() == name);
-            assert!(include_str!("../../../manual/operate/plan.md").contains(&format!("\n| `{name}` |")), "{name}");
+            let page = include_str!("../../../manual/operate/reshard.md");
+            assert!(page.contains(&format!("\n| `{name}` |")), "{name}");
         }
         assert!(["", "all", "users,"].iter().all(|names| names.parse::<AcceptedRisks>().is_err()));
     }
