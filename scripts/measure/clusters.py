@@ -97,10 +97,11 @@ def batches(programs: Programs) -> Blocks:
 
 
 def losses(programs: Programs) -> Blocks:
-    servers, rounds = peers(programs), ["--rounds", 200, "--clusters", 16]
-    moved = [movers(programs, it, *rounds, "--tool-args", "--accept-crashes --pipeline 10") for it in servers]
+    # As in `batches`, there are enough keys for the default batches to reach their full size.
+    servers, size = peers(programs), ["--clusters", 16, "--keys", 12_000]
+    moved = [movers(programs, it, "--rounds", 200, *size) for it in servers]
     # The control gets as many rounds as one fault has got.
-    control = ["--rounds", moved[0][STALL]["rounds"].split(" / ")[0], "--clusters", 16, "--mover", "none"]
+    control = ["--rounds", moved[0][STALL]["rounds"].split(" / ")[0], *size, "--mover", "none"]
     unmoved = [movers(programs, it, *control, "--faults", STALL) for it in servers]
     confirmed = [
         [fault, *(it[fault][column] for it in moved for column in ["confirmed keys lost", "deleted keys back"])]
