@@ -90,7 +90,10 @@ class Source:
         """Returns the text of a page, with links that work in the book."""
 
         def relink(found: re.Match[str]) -> str:
-            link = urlsplit(found["target"] or "")
+            if not found["target"]:
+                # mdBook would guess a language for a block that names none, and colour it at random.
+                return re.sub(r"\A( *```)\n", r"\1text\n", found[0])
+            link = urlsplit(found["target"])
             if link.scheme or not link.path:
                 return found[0]
             target = (page.parent / unquote(link.path)).resolve()
