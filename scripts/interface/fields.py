@@ -39,6 +39,10 @@ NAMES_OF = {"under_both_names": ["stale_headers", "d"]}
 
 ALWAYS, NOT_NULL, VALUE = "always present", "never null", "value "
 SCALARS = {"String|str": "string", "bool": "boolean", r"[ui](\d+|size)": "integer", "f32|f64": "number"}
+BORROWED = r"&('\w+ )?|<'\w+>"
+OPTION = r"Option<(.*)>"
+LIST = r"(?:Vec<|BTreeSet<|\[)(.*?)(?:>|(?:; \d+)?\])"
+MAP = r"BTreeMap<\w+, (.*)>"
 ITEM = re.compile(
     r"^( *)((?:#\[[^\n]*\n *)+)(?:pub\S* )?(struct|enum) (\w+)[^\n{]*\{\n(.*?)^\1\}", re.DOTALL | re.MULTILINE
 )
@@ -105,7 +109,9 @@ class Types:
         """Returns the nearest type with this name, in the crate from which the file imports it."""
         is_of_model = re.search(rf"^use slotproof_model::[^;]*\b{name}[,;}}]", self.sources[file], re.MULTILINE)
         place = ["model"] if is_of_model else file.removesuffix(".rs").split("/")
-        written = WRITTEN_IN_FOLDER_AS.get((file.split("/")[-2], name), WRITTEN_AS.get(name, name))
+        imported = re.search(rf"^use crate::(?:\w+::)*(\w+)::[^;:]*\b{name}[,;}}]", self.sources[file], re.MULTILINE)
+        folder = imported[1] if imported else file.split("/")[-2]
+        written = WRITTEN_IN_FOLDER_AS.get((folder, name), WRITTEN_AS.get(name, name))
         named = [item for item in self.items if item.name == written]
         nearness = [len(commonprefix([place, item.file.removesuffix(".rs").split("/")])) for item in named]
         if not named or nearness.count(max(nearness)) > 1:
@@ -114,14 +120,14 @@ class Types:
 
     def add(self, path: str, rust: str, file: str) -> set[str]:
         """Adds a value and all its parts. Returns the facts of the value."""
-        rust = re.sub(r"&('\w+ )?|<'\w+>", "", rust)
+        rust = re.sub(BORROWED, "", rust)
         facts = self.facts.setdefault(path, {NOT_NULL})
-        if inner := re.fullmatch(r"Option<(.*)>", rust):
+        if inner := re.fullmatch(OPTION, rust):
             self.add(path, inner[1], file).discard(NOT_NULL)
-        elif inner := re.fullmatch(r"(?:Vec<|BTreeSet<|\[)(.*?)(?:>|(?:; \d+)?\])", rust):
+        elif inner := re.fullmatch(LIST, rust):
             facts.add("list")
             self.add(f"{path}[]", inner[1], file)
-        elif inner := re.fullmatch(r"BTreeMap<\w+, (.*)>", rust):
+        elif inner := re.fullmatch(MAP, rust):
             facts.add("object")
             self.add(f"{path}.*", inner[1], file)
         elif scalar := {kind for pattern, kind in SCALARS.items() if re.fullmatch(pattern, rust)}:

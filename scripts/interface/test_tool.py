@@ -9,6 +9,7 @@ from pathlib import Path
 
 import fields
 import flags
+import reference
 import runs
 from check import parsed
 from facts import Facts
@@ -125,6 +126,16 @@ class Changes(unittest.TestCase):
     def test_source_that_is_not_understood_is_refused(self) -> None:
         for old, new in [("flatten", 'with = "other"'), ("KeyLost", "KeyLost(u8)"), ("u32", "Unknown")]:
             self.assertRaises(ValueError, facts_of, SOURCE.replace(old, new))
+
+
+class Reference(unittest.TestCase):
+    def test_the_page_has_the_present_fields(self) -> None:
+        self.assertEqual(reference.main(), 0)
+
+    def test_a_page_without_a_field_or_an_event_is_noticed(self) -> None:
+        page = reference.PAGE.read_text()
+        self.assertIn("| `unreachable` |", reference.current(page.replace("| `unreachable` |", "| `other` |")))
+        self.assertRaises(ValueError, reference.current, page.replace("`moved`", "`other`"))
 
 
 if __name__ == "__main__":
