@@ -133,7 +133,7 @@ fn a_slot_with_keys_moves_each_way() -> io::Result<()> {
     let asked = cluster.nodes[0].ask(&format!("GET {key}")).unwrap_err().to_string();
     assert_eq!(asked, format!("ASK 9 {}", cluster.nodes[REDIS].address()));
     let mut client = Client::new(&[cluster.nodes[1].address()])?;
-    let found = client.call(key.as_bytes(), &[b"GET", key.as_bytes()]).done()?;
+    let found = client.call(key.as_bytes(), &[&b"GET"[..], key.as_bytes()]).done()?;
     assert_eq!(found.text().as_deref(), Some("v"));
     let resumed = reshard(&entry, None, &redis, &[], |_, _| {})?;
     assert_eq!(resumed.resumed, 1);

@@ -48,7 +48,7 @@ fn fill(node: &Node, slots: impl Iterator<Item = u16>) -> io::Result<Vec<String>
 fn found(cluster: &Cluster, keys: &[String]) -> io::Result<()> {
     let mut client = slotproof::lab::client::Client::new(&[cluster.nodes[0].address()])?;
     for key in keys {
-        let value = client.call(key.as_bytes(), &[b"GET", key.as_bytes()]).done()?;
+        let value = client.call(key.as_bytes(), &[&b"GET"[..], key.as_bytes()]).done()?;
         assert_eq!(value.text(), Some(format!("value-of-{key}")), "{key}");
     }
     Ok(())

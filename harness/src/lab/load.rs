@@ -291,7 +291,7 @@ impl Worker {
         let start_ns = nanos(self.epoch);
         let answer = if write {
             let value = value_of(key, number, self.plan.value_bytes);
-            self.client.call(name.as_bytes(), &[b"SET", name.as_bytes(), &value])
+            self.client.call(name.as_bytes(), &[&b"SET"[..], name.as_bytes(), &value])
         } else {
             self.client.call(name.as_bytes(), &["DEL", &name])
         };

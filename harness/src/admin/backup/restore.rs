@@ -167,7 +167,7 @@ fn fill(
     let evicted = evictions(target)?;
     for master in &mut target.masters {
         for text in master.missing_libraries(contents)? {
-            let reply = master.peer.call(&[b"FUNCTION", &b"LOAD"[..], text])?;
+            let reply = master.peer.call(&[&b"FUNCTION"[..], b"LOAD", text])?;
             reply.text().ok_or_else(|| master.peer.unexpected(&["FUNCTION", "LOAD"], &reply))?;
         }
     }

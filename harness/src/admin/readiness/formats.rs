@@ -76,7 +76,7 @@ impl Check<'_> {
         let source = transfer.source;
         let mut version = self.written_version(source)?;
         if let (None, Some(key)) = (version, transfer.keys.samples.first()) {
-            version = version_of(&self.survey.peer(&source.id)?.call(&[b"DUMP", &key[..]])?);
+            version = version_of(&self.survey.peer(&source.id)?.call(&[&b"DUMP"[..], &key[..]])?);
         }
         let accepts = match version {
             Some(version) => self.accepts(reader, version)?,
@@ -135,7 +135,7 @@ impl Check<'_> {
             return Ok(None);
         }
         let payload = rdb::with_right_checksum(&[&[0][..], &version.to_le_bytes(), &[0; 8]].concat());
-        let reply = self.survey.peer(&node.id)?.call(&[b"FUNCTION", &b"RESTORE"[..], &payload])?;
+        let reply = self.survey.peer(&node.id)?.call(&[&b"FUNCTION"[..], b"RESTORE", &payload])?;
         let is = |error: BadPayload| reply == Value::Error(format!("ERR {error}"));
         Ok(is(BadPayload::Format).then_some(true).or(is(BadPayload::VersionOrChecksum).then_some(false)))
     }
@@ -193,7 +193,7 @@ impl Check<'_> {
                 continue;
             }
             dumped.push(kind);
-            match self.survey.peer(&source.id)?.call(&[b"DUMP", key])? {
+            match self.survey.peer(&source.id)?.call(&[&b"DUMP"[..], key])? {
                 Value::Bulk(dump) if rdb::restore(&dump, &EncodingLimits::default()).is_err() => {
                     return Ok(Some(format!(
                         "the {} {} has an encoding that it does not know",

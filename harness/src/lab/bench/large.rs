@@ -28,7 +28,7 @@ pub(super) fn measure(node: &Node, plan: &Plan, figures: &mut Vec<Figure>) -> io
     let mut load = Load { node, connections, figures };
     let member = |n: u64| format!("member:{n:09}");
     load.collection("HSET, large hash", "a hash field", FIELDS_FOR_KEY * plan.keys, |to, n| {
-        to.push(&[b"HSET", &b"hash"[..], member(n).as_bytes(), &FIELD_VALUE]);
+        to.push(&[&b"HSET"[..], b"hash", member(n).as_bytes(), &FIELD_VALUE]);
     })?;
     let mut random = Random::new(1);
     load.collection("ZADD, large set", "a sorted set member", plan.keys, |to, n| {
@@ -70,7 +70,7 @@ impl Load<'_> {
     fn strings(&mut self, mebibytes: u64, count: u64) -> io::Result<()> {
         let (value, ok) = (vec![b'v'; (mebibytes << 20) as usize], Value::Status("OK".into()));
         let key = |n: u64| format!("string:{}", n % STRINGS);
-        let set = |to: &mut Connection, n| to.push(&[b"SET", key(n).as_bytes(), &value]);
+        let set = |to: &mut Connection, n| to.push(&[&b"SET"[..], key(n).as_bytes(), &value]);
         self.send(STRINGS.min(count), 1, &ok, set)?;
         self.timed(&format!("SET, {mebibytes} MiB"), count, 1, &ok, set)?;
         let get = |to: &mut Connection, n| to.push(&["GET", &key(n)]);

@@ -185,7 +185,7 @@ impl Striker<'_> {
             for key in batch {
                 let value: Vec<u8> =
                     (0..CACHED_BYTES / 8).flat_map(|_| self.random.bits().to_le_bytes()).collect();
-                node.push(&[b"SET", key.as_bytes(), &value, b"EX", b"600"]);
+                node.push(&[&b"SET"[..], key.as_bytes(), &value, b"EX", b"600"]);
             }
             node.flush()?;
             node.read_all(batch.len())?;

@@ -68,7 +68,7 @@ impl Load {
             for client in &mut *clients {
                 for n in sent..sent + self.pipeline {
                     client.push(&[
-                        b"SET",
+                        &b"SET"[..],
                         format!("key:{:012}", mixed(n, self.keys)).as_bytes(),
                         &self.value,
                     ]);
