@@ -7,6 +7,7 @@ use slotproof::lab::ports::{BUS_OFFSET, ReservedPort};
 use socket2::{Domain, Socket, Type};
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_port_stays_reserved_after_its_server_has_ended() -> io::Result<()> {
     let ports = ReservedPort::for_node()?;
     assert_eq!(ports[1].number, ports[0].number + BUS_OFFSET);
