@@ -549,9 +549,10 @@ pub fn processor_time(pid: &str) -> io::Result<Duration> {
     Ok(Duration::from_nanos(nanos))
 }
 
-/// Sends a signal to a process with the program `kill`.
+/// Sends a signal to a process with the shell's `kill`. A minimal system has no program of that name.
 pub fn signal(pid: u32, name: &str) -> io::Result<()> {
-    let status = Command::new("kill").args([format!("-{name}"), pid.to_string()]).status()?;
+    let status =
+        Command::new("/bin/sh").args(["-c", r#"kill "-$0" "$1""#, name, &pid.to_string()]).status()?;
     if status.success() { Ok(()) } else { Err(io::Error::other(format!("kill -{name} {pid}: {status}"))) }
 }
 
