@@ -134,9 +134,17 @@ pub struct Outcome {
 /// # Errors
 /// When a node does not start, or the cluster does not recover.
 pub fn run(tool: &Path, plan: &Plan, told: impl FnMut(&str)) -> io::Result<(Report, Cluster)> {
-    let faults = if plan.faults.is_empty() { Fault::value_variants() } else { &plan.faults };
-    let among: Vec<AnyFault> = faults.iter().copied().map(AnyFault::Basic).collect();
+    let among: Vec<AnyFault> = match plan.faults.is_empty() {
+        true => possible_faults().into_iter().filter(|it| matches!(it, AnyFault::Basic(_))).collect(),
+        false => plan.faults.iter().copied().map(AnyFault::Basic).collect(),
+    };
     run_among(tool, plan, &among, told).map(|outcome| (outcome.report, outcome.cluster))
+}
+
+/// Returns the faults that this system can inject. Only Linux can fill the disk of another process.
+fn possible_faults() -> Vec<AnyFault> {
+    let is_possible = |it: &AnyFault| cfg!(target_os = "linux") || *it != AnyFault::Basic(Fault::DiskFull);
+    AnyFault::value_variants().iter().copied().filter(is_possible).collect()
 }
 
 /// Like [`run`], with the faults of `among` in the place of [`Plan::faults`]. If it is empty, the
@@ -150,7 +158,7 @@ pub fn run_among(
     among: &[AnyFault],
     mut told: impl FnMut(&str),
 ) -> io::Result<Outcome> {
-    let among = if among.is_empty() { AnyFault::value_variants() } else { among };
+    let among = if among.is_empty() { &possible_faults() } else { among };
     let among: Vec<AnyFault> =
         among.iter().copied().filter(|it| !matches!(it, AnyFault::Outage(_))).collect();
     if among.is_empty() {

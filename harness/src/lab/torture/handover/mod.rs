@@ -23,8 +23,6 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-use clap::ValueEnum;
-
 pub use self::calls::CallCounts;
 pub use self::moves::Shape;
 use self::round::Round;
@@ -114,7 +112,7 @@ pub fn run(
     told: impl Fn(&str) + Sync,
     ended: impl Fn(u64, &Summary, &Cluster) -> io::Result<()> + Sync,
 ) -> io::Result<Summary> {
-    let among = if among.is_empty() { AnyFault::value_variants() } else { among };
+    let among = if among.is_empty() { &super::possible_faults() } else { among };
     let (begun, next, all) = (Instant::now(), AtomicU64::new(0), Mutex::new(Summary::default()));
     let work = || loop {
         let number = next.fetch_add(1, Ordering::Relaxed);
