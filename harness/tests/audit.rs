@@ -132,12 +132,14 @@ fn sees(node: &mut Fake, usual: impl Into<String>, here: impl Into<String>) {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_healthy_cluster_has_no_findings() {
     case(&[], "", |_| {});
 }
 
 #[test]
-#[ignore = "slow"]
+#[cfg_attr(target_os = "linux", ignore = "slow")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn members_that_are_gone_silent_or_not_known_are_found() {
     case(&[Kind::UnreachableNode, Kind::MasterWithoutReplica], "the replica eeee", |n| {
         // Without a listener the port is free again.
@@ -160,7 +162,8 @@ fn members_that_are_gone_silent_or_not_known_are_found() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[cfg_attr(target_os = "linux", ignore = "slow")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn differences_about_epochs_are_found() {
     case(&[Kind::EqualEpochs], "have epoch 2", |n| {
         (n[2].epoch, n[5].epoch) = (2, 2);
@@ -171,7 +174,8 @@ fn differences_about_epochs_are_found() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[cfg_attr(target_os = "linux", ignore = "slow")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn slots_without_one_owner_and_open_slots_are_found() {
     case(&[Kind::SlotWithoutOwner], "no node owns [10]", |n| n[0].slots = "0-9 11-5460");
     case(&[Kind::SlotWithSeveralOwners, Kind::DifferentOwners], "own slot 10", |n| {
@@ -196,7 +200,8 @@ fn slots_without_one_owner_and_open_slots_are_found() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[cfg_attr(target_os = "linux", ignore = "slow")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn keys_in_slots_of_other_nodes_are_found() {
     let key = key_of(7, 0);
     let keys: &'static str = format!("*1\r\n${}\r\n{key}\r\n", key.len()).leak();
@@ -206,7 +211,8 @@ fn keys_in_slots_of_other_nodes_are_found() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[cfg_attr(target_os = "linux", ignore = "slow")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn replicas_that_could_not_replace_their_master_are_found() {
     let kinds = [Kind::ReplicaWithoutMaster, Kind::MasterWithoutReplica];
     case(&kinds, "which is a replica itself", |n| n[5].master = Some(4));
@@ -227,7 +233,8 @@ fn never_fails_over(nodes: &mut [Fake], replica: usize) {
 }
 
 #[test]
-#[ignore = "slow"]
+#[cfg_attr(target_os = "linux", ignore = "slow")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn masters_that_no_replica_would_replace_are_found() {
     named(&[NOT_REPLACEABLE], "cluster-replica-no-failover is yes", |n| never_fails_over(n, 3));
     // One replica that may be elected is enough.
@@ -247,7 +254,8 @@ fn masters_that_no_replica_would_replace_are_found() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[cfg_attr(target_os = "linux", ignore = "slow")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn replicas_with_data_that_allows_no_election_are_found() {
     let kinds = ["replica-without-link", NOT_REPLACEABLE];
     named(&kinds, "its data is too old: it lost its master 176 s ago", |n| {
@@ -260,6 +268,7 @@ fn replicas_with_data_that_allows_no_election_are_found() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_replica_that_lacks_a_write_is_found_and_gets_no_failover() -> io::Result<()> {
     const INFO: &str = "slotproof_version:0\r\nslave_unapplied_write:unknown command 'HSETEX'\r\n";
     let why = "it could not apply a write of its master: unknown command 'HSETEX'";
@@ -273,7 +282,8 @@ fn a_replica_that_lacks_a_write_is_found_and_gets_no_failover() -> io::Result<()
 }
 
 #[test]
-#[ignore = "slow"]
+#[cfg_attr(target_os = "linux", ignore = "slow")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_refused_directive_is_unknown() -> io::Result<()> {
     const INFO: &str =
         "slotproof_version:0\r\nmaster_link_status:down\r\nmaster_link_down_since_seconds:9\r\n";
@@ -290,7 +300,8 @@ fn a_refused_directive_is_unknown() -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "slow"]
+#[cfg_attr(target_os = "linux", ignore = "slow")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn hosts_and_versions_that_are_a_risk_are_found() {
     case(&[Kind::ShardOnOneHost], "are on host 127.0.0.1", |n| n[3].host = "127.0.0.1");
     case(&[Kind::MajorityOnOneHost], "1 of 3 masters would be left to vote, and 2 votes are needed", |n| {
@@ -308,7 +319,8 @@ fn tool_says(words: &[&str]) -> io::Result<Output> {
 }
 
 #[test]
-#[ignore = "slow"]
+#[cfg_attr(target_os = "linux", ignore = "slow")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn the_severity_that_fails_can_be_chosen() -> io::Result<()> {
     type Change = fn(&mut Vec<Fake>);
     let changes: [(&str, Change); 4] = [

@@ -45,19 +45,22 @@ fn reports(against: &[&str], names: &[&str]) -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "slow"]
+#[cfg_attr(target_os = "linux", ignore = "slow")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn bench_measures_this_server() -> io::Result<()> {
     reports(&[], &["slotproof"])
 }
 
 #[test]
-#[ignore = "needs redis-server 7.0"]
+#[cfg_attr(target_os = "linux", ignore = "needs redis-server 7.0")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn bench_compares_with_redis_server() -> io::Result<()> {
     reports(&["--against", "redis-server"], &["slotproof", "redis-server"])
 }
 
 #[test]
-#[ignore = "long: 35 s, needs Valkey 9.1"]
+#[cfg_attr(target_os = "linux", ignore = "long: 35 s, needs Valkey 9.1")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn bench_compares_a_reshard_with_the_program_of_a_server() -> io::Result<()> {
     let Program::Compatible(path) = valkey() else { unreachable!("a peer has a path") };
     let small = "bench --reshard --rounds 1 --keys 10000 --slots 5 --json --against".split(' ');
@@ -73,7 +76,8 @@ fn bench_compares_a_reshard_with_the_program_of_a_server() -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "long: 120 s, needs Redis 8.8"]
+#[cfg_attr(target_os = "linux", ignore = "long: 120 s, needs Redis 8.8")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn bench_compares_a_rebalance_of_mixed_data() -> io::Result<()> {
     let Program::Compatible(path) = redis_8() else { unreachable!("a peer has a path") };
     let small = "bench --reshard --mixed --rounds 1 --keys 16384 --json --against".split(' ');
@@ -85,7 +89,8 @@ fn bench_compares_a_rebalance_of_mixed_data() -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "slow"]
+#[cfg_attr(target_os = "linux", ignore = "slow")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn bench_measures_requests_over_tls() -> io::Result<()> {
     let certificates = Certificates::new();
     let (certificate, key) = (certificates.path("node.crt"), certificates.path("node.key"));
@@ -97,7 +102,8 @@ fn bench_measures_requests_over_tls() -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "slow"]
+#[cfg_attr(target_os = "linux", ignore = "slow")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn bench_sweeps_a_replica_and_the_resident_memory() -> io::Result<()> {
     let out = bench(&["--sweep", "replica"])?.success()?;
     assert_eq!(out.stdout.matches("µs").count(), 2 * 7, "{}", out.text());
@@ -107,7 +113,8 @@ fn bench_sweeps_a_replica_and_the_resident_memory() -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "slow"]
+#[cfg_attr(target_os = "linux", ignore = "slow")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn bench_sweeps_commands_and_chosen_shapes() -> io::Result<()> {
     let out = bench(&["--sweep", "commands"])?.success()?;
     assert_eq!(out.stdout.matches("µs").count(), 10 + 2 * 24, "{}", out.text());

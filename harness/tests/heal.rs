@@ -393,19 +393,22 @@ macro_rules! on_each_server {
     ($($case:ident: $ours:literal, $valkey:literal;)*) => {$(
         mod $case {
             #[test]
-            #[ignore = $ours]
+            #[cfg_attr(target_os = "linux", ignore = $ours)]
+            #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
             fn slotproof() -> std::io::Result<()> {
                 super::$case(super::slotproof())
             }
 
             #[test]
-            #[ignore = $valkey]
+            #[cfg_attr(target_os = "linux", ignore = $valkey)]
+            #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
             fn valkey() -> std::io::Result<()> {
                 super::$case(super::valkey())
             }
 
             #[test]
-            #[ignore = "long: 5 s"]
+            #[cfg_attr(target_os = "linux", ignore = "long: 5 s")]
+            #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
             fn redis_8() -> std::io::Result<()> {
                 super::$case(super::redis_8())
             }
@@ -435,7 +438,8 @@ macro_rules! on_valkey {
     ($($case:ident),*) => {
         mod on_valkey {
             $(#[test]
-            #[ignore = "long: 5 s, needs Valkey 9.1"]
+            #[cfg_attr(target_os = "linux", ignore = "long: 5 s, needs Valkey 9.1")]
+            #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
             fn $case() -> std::io::Result<()> {
                 super::$case(super::valkey())
             })*
@@ -446,7 +450,8 @@ macro_rules! on_valkey {
 on_valkey!(reused_address, masters_without_conf, overrated_epoch);
 
 #[test]
-#[ignore = "long: 5 s, needs Redis 8.8"]
+#[cfg_attr(target_os = "linux", ignore = "long: 5 s, needs Redis 8.8")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_replica_of_redis_that_has_copied_another_shard_is_not_rescued() -> io::Result<()> {
     reused_address(redis_8())
 }

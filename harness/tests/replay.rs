@@ -81,7 +81,8 @@ fn redis_gets_the_counterexample_of_its_own_rules() -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "needs redis-server 7.0"]
+#[cfg_attr(target_os = "linux", ignore = "needs redis-server 7.0")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn redis_ends_with_a_full_disk_and_forgets_the_same() -> io::Result<()> {
     let found = verdicts(&["migration-full-disk-crash/S9"], setup(Some(Program::Redis), None))?;
     assert_eq!(found[0].1, Verdict::SameWithEarlierEnd(6));

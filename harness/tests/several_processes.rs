@@ -251,7 +251,8 @@ fn a_checkpoint_that_lacks_something_loses_no_file() -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "slow"]
+#[cfg_attr(target_os = "linux", ignore = "slow")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn processes_run_several_searches_and_share_a_lack_of_memory() -> io::Result<()> {
     let counts = |words: &str| -> Vec<String> {
         let after = |text: &str| text.chars().take_while(char::is_ascii_digit).collect();
@@ -282,19 +283,22 @@ fn four_processes_halve_the_memory(world: &str) {
 }
 
 #[test]
-#[ignore = "long: 100 s"]
+#[cfg_attr(target_os = "linux", ignore = "long: 100 s")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn four_processes_halve_the_memory_of_gossip() {
     four_processes_halve_the_memory("gossip-contend");
 }
 
 #[test]
-#[ignore = "long: 250 s"]
+#[cfg_attr(target_os = "linux", ignore = "long: 250 s")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn four_processes_halve_the_memory_of_failover() {
     four_processes_halve_the_memory("hardened-there-and-back-deaths");
 }
 
 #[test]
-#[ignore = "long: 200 s"]
+#[cfg_attr(target_os = "linux", ignore = "long: 200 s")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn four_processes_halve_the_memory_of_the_handover() {
     four_processes_halve_the_memory("handover-any-two-short-faults");
 }

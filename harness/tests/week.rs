@@ -148,37 +148,43 @@ fn week(program: &Program, data: DataSet) -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "slow"]
+#[cfg_attr(target_os = "linux", ignore = "slow")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_small_week_on_slotproof() -> io::Result<()> {
     week(&slotproof(), SMALL)
 }
 
 #[test]
-#[ignore = "long: 275 s, needs Valkey 9.1"]
+#[cfg_attr(target_os = "linux", ignore = "long: 275 s, needs Valkey 9.1")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_small_week_on_valkey() -> io::Result<()> {
     week(&valkey(), SMALL)
 }
 
 #[test]
-#[ignore = "long: 200 s, needs Redis 8.8"]
+#[cfg_attr(target_os = "linux", ignore = "long: 200 s, needs Redis 8.8")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_small_week_on_redis() -> io::Result<()> {
     week(&redis_8(), SMALL)
 }
 
 #[test]
-#[ignore = "long: 900 s"]
+#[cfg_attr(target_os = "linux", ignore = "long: 900 s")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_week_with_a_million_keys_on_slotproof() -> io::Result<()> {
     week(&slotproof(), LARGE)
 }
 
 #[test]
-#[ignore = "long: 700 s, needs Valkey 9.1"]
+#[cfg_attr(target_os = "linux", ignore = "long: 700 s, needs Valkey 9.1")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_week_with_a_million_keys_on_valkey() -> io::Result<()> {
     week(&valkey(), LARGE)
 }
 
 #[test]
-#[ignore = "long: 700 s, needs Redis 8.8"]
+#[cfg_attr(target_os = "linux", ignore = "long: 700 s, needs Redis 8.8")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_week_with_a_million_keys_on_redis() -> io::Result<()> {
     week(&redis_8(), LARGE)
 }

@@ -6,8 +6,6 @@ use std::process::Command;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
 
-use rustix::process::{Pid, Resource, Rlimit, prlimit};
-
 use crate::aof::{Home, requests, rewritten};
 use crate::power::Recorder;
 use crate::replication::{follow, wait_until_read};
@@ -27,29 +25,25 @@ impl Home {
     }
 }
 
-/// Limits the size of all files of a server, in bytes. This has the effect of a full disk.
-pub(crate) fn limit_files(server: &TestServer, current: Option<u64>) {
-    let limit = Rlimit { current, maximum: None };
-    prlimit(Some(Pid::from_child(&server.child)), Resource::Fsize, limit).expect("a limit");
-}
-
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_full_disk_stops_writes_until_there_is_room() {
     fill_disk("everysec");
     fill_disk("always");
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_long_value_does_not_leave_before_an_earlier_write_is_safe() {
     let (home, value) = (Home::new(&[]), vec![b'x'; 100_000]);
     let server = home.start_with_signals_off();
     let (mut client, mut observer) = (server.client(), server.client());
     assert_eq!(client.run_args(&[b"SET", b"long", &value]), "+OK");
-    limit_files(&server, Some(1000));
+    server.limit_files(Some(1000));
     client.send_raw(b"CLIENT REPLY SKIP\r\nSET a 1\r\nGET long\r\n");
     wait_for("GET has run", || info(&mut observer, "keyspace_hits") == 1);
     assert_has_no_reply(&client);
-    limit_files(&server, None);
+    server.limit_files(None);
     assert!(client.bulk() == Some(value));
 }
 
@@ -65,7 +59,7 @@ fn fill_disk(fsync: &str) {
     let server = home.start_with_signals_off();
     let (mut first, mut second) = (server.client(), server.client());
     assert_eq!(first.run("SET a 1"), "+OK");
-    limit_files(&server, Some(1000));
+    server.limit_files(Some(1000));
     let value = "x".repeat(2000);
     first.send(&[b"SET", b"large", value.as_bytes()]);
     wait_for("writes are refused", || {
@@ -75,7 +69,7 @@ fn fill_disk(fsync: &str) {
     assert_eq!(second.run("GET a"), "\"1\"", "the server lives");
     let file = fs::read(home.path("appendonly.aof.1.incr.aof")).expect("the file");
     assert_eq!(file, requests(&["SELECT 0", "SET a 1"]).as_bytes(), "no part of a request is left");
-    limit_files(&server, None);
+    server.limit_files(None);
     assert_eq!(first.reply(), "+OK", "it was not acknowledged before");
     wait_for("writes are accepted", || second.run("SET b 2") == "+OK");
     assert_eq!(field(&mut second, "INFO persistence", "aof_last_write_status"), "ok");
@@ -116,12 +110,13 @@ fn a_failed_fsync_stops_writes_until_the_file_has_been_rewritten() {
 
 /// The old files are all that is left of the data if the server ends before it can write new ones.
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_full_disk_costs_no_files_if_the_file_is_switched_off_and_on() {
     let home = Home::new(&["--aof-use-rdb-preamble", "no"]);
     let mut server = home.start_with_signals_off();
     let (mut first, mut second) = (server.client(), server.client());
     assert_eq!(first.run("SET a 1"), "+OK");
-    limit_files(&server, Some(1000));
+    server.limit_files(Some(1000));
     first.send(&[b"SET", b"large", &[b'x'; 2000]]);
     wait_for("writes are refused", || second.run("DEL none").starts_with("-MISCONF "));
     for value in ["no", "yes"] {
@@ -134,7 +129,8 @@ fn a_full_disk_costs_no_files_if_the_file_is_switched_off_and_on() {
 
 /// A replica gets no errors from its master, so its writes have to wait somewhere.
 #[test]
-#[ignore = "slow"]
+#[cfg_attr(target_os = "linux", ignore = "slow")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_replica_with_a_full_disk_waits_for_room() {
     const VALUES: usize = 100;
     let (master, home) = (TestServer::start(&["--repl-diskless-sync-delay", "0"]), Home::new(&[]));
@@ -142,7 +138,7 @@ fn a_replica_with_a_full_disk_waits_for_room() {
     let (mut ours, mut replica) = (master.client(), server.client());
     follow(&mut replica, &master);
     rewritten(&mut replica);
-    limit_files(&server, Some(1000));
+    server.limit_files(Some(1000));
     let value = vec![b'x'; 1 << 20];
     for i in 0..VALUES {
         assert_eq!(ours.run_args(&[b"SET", i.to_string().as_bytes(), &value]), "+OK");
@@ -150,7 +146,7 @@ fn a_replica_with_a_full_disk_waits_for_room() {
     wait_until_read(&mut ours, &mut replica);
     assert!(info(&mut replica, "aof_buffer_length") < 70 << 20);
     assert_ne!(replica.run("DBSIZE"), format!(":{VALUES}"));
-    limit_files(&server, None);
+    server.limit_files(None);
     wait_for("the replica has all keys", || replica.run("DBSIZE") == format!(":{VALUES}"));
 }
 

@@ -28,6 +28,7 @@ fn sources(bind_source_addr: &str) -> [IpAddr; 3] {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn every_connection_comes_from_bind_source_addr() {
     assert_eq!(sources("127.0.0.7"), [IpAddr::from([127, 0, 0, 7]); 3]);
 }

@@ -3,7 +3,6 @@
 
 use std::io::Write;
 
-use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
 use slotproof_model::wire::encode;
 use slotproof_model::{Body, Epoch, Flags, Heartbeat, Message, NodeId, Slot};
 
@@ -38,10 +37,8 @@ fn promises_only_what_is_saved(role: &str, body: &Body, command: &str, is_promis
         encode(&message)
     };
     let frames = [frame(peer.says(body.clone())), frame(peer.beat(Heartbeat::Ping))].concat();
-    let maximum = getrlimit(Resource::Fsize).maximum;
-    for (current, has_room) in [(Some(0), false), (maximum, true)] {
-        prlimit(Some(Pid::from_child(&node.child)), Resource::Fsize, Rlimit { current, maximum })
-            .expect("a limit");
+    for (limit, has_room) in [(Some(0), false), (None, true)] {
+        node.limit_files(limit);
         node.while_stopped(|| {
             client.send_raw(format!("PUBLISH news 1\r\n{command}\r\n").as_bytes());
             mine.write_all(&frames).expect("sent");
@@ -58,6 +55,7 @@ fn promises_only_what_is_saved(role: &str, body: &Body, command: &str, is_promis
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn no_promise_leaves_before_it_is_saved() {
     let [me, failed] = SEEDS.map(NodeId::from_seed);
     let (master, replica) = ("master - 0 0 1 connected 0-99", format!("slave {failed} 0 0 2 connected"));

@@ -3,7 +3,7 @@
 
 use std::path::PathBuf;
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Resource, Signal, kill_process};
 
 use crate::support::{TestClient, TestServer, field, info, wait_for, with_files};
 use slotproof_node::trace::{Event, TraceReader};
@@ -78,16 +78,13 @@ fn maxclients_follows_the_limit_of_open_files() {
 
 /// Another process may use up all descriptors. The node then continues with its open connections,
 /// and accepts new ones later.
-#[cfg(target_os = "linux")]
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_node_without_descriptors_waits_until_some_are_free() {
-    use rustix::process::{Resource, Rlimit, getrlimit, prlimit};
     let (mut node, _) = TestServer::start_node(&[]);
     let mut client = node.client();
     assert_eq!(client.run("PING"), "+PONG");
-    let pid = Pid::from_raw(i32::try_from(node.child.id()).expect("a number of a process"));
-    let none = Rlimit { current: Some(0), maximum: getrlimit(Resource::Nofile).maximum };
-    let usual = prlimit(pid, Resource::Nofile, none).expect("the child is ours");
+    let usual = node.limit(Resource::Nofile, Some(0));
 
     let mut late = node.client();
     node.wait_for("Accepting client connection: Too many open files");
@@ -95,7 +92,7 @@ fn a_node_without_descriptors_waits_until_some_are_free() {
     assert_eq!(client.run("cluster addslots 1"), refusal);
     node.wait_for("Can't update cluster config file: Too many open files");
 
-    prlimit(pid, Resource::Nofile, usual).expect("below the hard limit");
+    node.limit(Resource::Nofile, usual);
     assert_eq!(late.run("PING"), "+PONG");
     node.wait_for("The cluster config file is up to date again.");
     assert_eq!(client.run("cluster addslots 1"), "+OK");

@@ -1,18 +1,10 @@
 //! Tests of servers that start while nothing can be written.
 
-use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
-
 use crate::released::{OWN_BUS, with_cluster_files};
 use crate::support::folder::Folder;
 use crate::support::{TestClient, TestServer, field, wait_for};
 
 const INCREMENTAL: &str = "appendonlydir/appendonly.aof.1.incr.aof";
-
-fn make_room(server: &TestServer) {
-    let maximum = getrlimit(Resource::Fsize).maximum;
-    let limit = Rlimit { current: maximum, maximum };
-    prlimit(Some(Pid::from_child(&server.child)), Resource::Fsize, limit).expect("a limit");
-}
 
 /// Connects, and waits until the server serves keys.
 fn served(server: &TestServer) -> TestClient {
@@ -37,7 +29,7 @@ fn reads_and_recovers(folder: &Folder, options: &str, unblocks: &str) {
     let server = folder.start_on_full_disk(options);
     let mut client = served(&server);
     assert_eq!(client.run("GET k"), "\"old\"", "{options}");
-    make_room(&server);
+    server.limit_files(None);
     wait_for("writes are accepted", || {
         client.run(unblocks);
         client.run("SET k new") == "+OK"
@@ -48,7 +40,8 @@ fn reads_and_recovers(folder: &Folder, options: &str, unblocks: &str) {
 }
 
 #[test]
-#[ignore = "slow"]
+#[cfg_attr(target_os = "linux", ignore = "slow")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_server_with_good_files_starts_and_serves_reads() {
     let cases = ["", "--cluster-enabled yes --trace t.trace"].map(|mode| {
         ["--save 3600 1", "--appendonly yes", "--appendonly yes --appendfsync always"]
@@ -64,6 +57,7 @@ fn a_server_with_good_files_starts_and_serves_reads() {
 
 /// A full disk is the usual cause of such an end.
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn an_incomplete_end_is_cut_off_without_free_space() {
     let options = "--cluster-enabled yes --appendonly yes";
     let folder = with_key(options);
@@ -72,6 +66,7 @@ fn an_incomplete_end_is_cut_off_without_free_space() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_base_without_an_incremental_file_is_served() {
     let folder = with_key("");
     let mut server = folder.start("");

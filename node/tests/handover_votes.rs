@@ -4,7 +4,6 @@
 use std::io::Write;
 use std::net::TcpStream;
 
-use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
 use slotproof_model::migration::{Call, JobName, Outcome, Terms};
 use slotproof_model::wire::{add_greeting, encode};
 use slotproof_model::{Body, Epoch, Heartbeat, NodeId};
@@ -136,17 +135,16 @@ fn redis_reads_a_file_with_a_record() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_node_with_a_full_disk_gives_no_vote() {
     let scene = Scene::new();
     let (mut node, bus) = scene.start();
-    let (pid, maximum) = (Pid::from_child(&node.child), getrlimit(Resource::Fsize).maximum);
-    let limit = |current| prlimit(Some(pid), Resource::Fsize, Rlimit { current, maximum }).expect("a limit");
     let mut stream = connect(bus);
-    limit(Some(0));
+    node.limit_files(Some(0));
     for _ in 0..2 {
         assert_eq!(scene.say(&mut stream, scene.accept(0)), []);
     }
-    limit(maximum);
+    node.limit_files(None);
     node.wait_for("The cluster config file is up to date again");
     let promise = Call::Promise { job: scene.job(), ballot: 256, accepted: None };
     assert_eq!(scene.say(&mut stream, scene.prepare(256)), [promise]);

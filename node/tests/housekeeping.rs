@@ -50,6 +50,7 @@ fn a_daemon_has_a_session_of_its_own() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_supervised_server_stays_in_the_foreground() {
     let folder = Folder::empty();
     let socket = supervisor(&folder.path("notify"));
@@ -133,6 +134,7 @@ fn a_snapshot_stays_even_if_it_is_named_like_a_temporary_file() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn protected_mode_accepts_only_127_0_0_1() {
     let server = TestServer::start(&[]);
     let first_byte = |last: u8| {

@@ -3,8 +3,8 @@
 use crate::support::{TestServer, info, wait_for};
 
 #[test]
-#[ignore = "slow"]
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
+#[cfg_attr(all(target_os = "linux", target_env = "gnu"), ignore = "slow")]
+#[cfg_attr(not(all(target_os = "linux", target_env = "gnu")), ignore = "needs Linux with glibc")]
 fn memory_returns_to_the_system_after_scattered_deletions_and_a_flush() {
     let server = TestServer::start(&[]);
     let mut client = server.client();
@@ -24,8 +24,8 @@ fn memory_returns_to_the_system_after_scattered_deletions_and_a_flush() {
 
 /// The allocator does not split a gap that is only 16 bytes too large.
 #[test]
-#[ignore = "slow"]
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
+#[cfg_attr(all(target_os = "linux", target_env = "gnu"), ignore = "slow")]
+#[cfg_attr(not(all(target_os = "linux", target_env = "gnu")), ignore = "needs Linux with glibc")]
 fn memory_returns_although_some_gaps_are_a_little_larger_than_the_values() {
     let server = TestServer::start(&[]);
     let mut client = server.client();

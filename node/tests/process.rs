@@ -77,6 +77,7 @@ fn signals_and_shutdown_end_the_process_with_status_0() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn the_supervisor_is_notified() {
     let dir = tempfile::tempdir().expect("a directory");
     let path = dir.path().join("notify");
@@ -199,6 +200,7 @@ fn user_lines_have_the_effect_that_they_have_in_redis() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn every_directive_of_a_stock_file_is_known() {
     // The active lines of Debian's redis.conf for 7.0.
     let stock = include_str!("stock-directives.txt");

@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use rustix::process::{Pid, Resource, Rlimit, Signal, getrlimit, kill_process};
+use rustix::process::{Pid, Signal, kill_process};
 
 use crate::backup::{contents, fill, pipeline};
 use crate::seed::seed_or;
@@ -291,8 +291,8 @@ fn writes_are_refused_while_nothing_can_be_saved() {
 }
 
 /// Nobody may create files in this directory, not even the user root.
-#[cfg(target_os = "linux")]
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_directory_without_permission_costs_no_data() {
     let mut server = TestServer::start(&["--dir", "/proc", "--save", "3600 1"]);
     let mut client = server.client();
@@ -306,8 +306,8 @@ fn a_directory_without_permission_costs_no_data() {
 }
 
 /// A limit on the size of files has the effect of a full disk.
-#[cfg(target_os = "linux")]
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_full_disk_costs_the_save_and_not_the_process() {
     let home = Folder::empty();
     let server = start(&home, &["--rdbcompression", "no"]);
@@ -315,18 +315,13 @@ fn a_full_disk_costs_the_save_and_not_the_process() {
     assert_eq!(client.run("SET small v"), "+OK");
     bgsave(&mut client);
     let saved = std::fs::read(file_in(&home)).expect("a file");
-    let pid = Pid::from_raw(i32::try_from(server.child.id()).expect("a number of a process"));
-    let limit = |current| {
-        let limit = Rlimit { current, maximum: getrlimit(Resource::Fsize).maximum };
-        rustix::process::prlimit(pid, Resource::Fsize, limit).expect("the child is ours");
-    };
-    limit(Some(100_000));
+    server.limit_files(Some(100_000));
     assert_eq!(client.run_args(&[b"SET", b"large", &[b'x'; 200_000]]), "+OK");
     bgsave(&mut client);
     assert_eq!((status(&mut client), client.run("SET k v")), ("err".into(), MISCONF.into()));
     assert_eq!(std::fs::read(file_in(&home)).expect("a file"), saved, "the old file is whole");
     assert_eq!(std::fs::read_dir(home.name()).expect("a directory").count(), 1, "nothing else is left");
-    limit(getrlimit(Resource::Fsize).current);
+    server.limit_files(None);
     bgsave(&mut client);
     assert_eq!((status(&mut client), client.run("SET k v")), ("ok".into(), "+OK".into()));
     drop(server);

@@ -1,14 +1,11 @@
 //! Tests of clients that are ready at the same time, with io_uring and without it.
-#![cfg(target_os = "linux")]
 
-use std::io;
 use std::net::Shutdown;
-use std::os::unix::process::CommandExt;
 
 use crate::aof::Home;
-use crate::aof_failures::{assert_has_no_reply, limit_files};
+use crate::aof_failures::assert_has_no_reply;
 use crate::blocking;
-use crate::support::{TestClient, TestServer, free_port, info, slotproof, wait_for};
+use crate::support::{TestClient, TestServer, info, wait_for};
 
 const BOTH_WAYS: [[&str; 4]; 2] =
     [["--io-threads", "1", "--io-uring", "yes"], ["--io-threads", "1", "--io-uring", "no"]];
@@ -68,9 +65,7 @@ fn serves_all_kinds_of_clients(server: &TestServer) {
 
 #[test]
 fn each_client_gets_its_own_replies() {
-    let ring: io::Result<io_uring::IoUring> =
-        io_uring::IoUring::builder().setup_single_issuer().setup_defer_taskrun().build(1);
-    for (options, is_active) in BOTH_WAYS.iter().zip([ring.is_ok(), false]) {
+    for (options, is_active) in BOTH_WAYS.iter().zip([system::has_ring(), false]) {
         let server = TestServer::start(options);
         serves_all_kinds_of_clients(&server);
         assert_eq!(info(&mut server.client(), "io_uring_active"), usize::from(is_active));
@@ -85,11 +80,12 @@ fn waiting_clients_are_served_without_io_uring() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn no_reply_leaves_before_its_write_is_safe() {
     for options in BOTH_WAYS {
         let home = Home::new(&options);
         let server = home.start();
-        limit_files(&server, Some(1));
+        server.limit_files(Some(1));
         // The last client proves that replies were sent.
         let mut clients = send_together(&server, 10, |i, client| {
             client.send(&[if i < 9 { b"INCR" } else { b"ECHO" }, &[i as u8]])
@@ -102,7 +98,7 @@ fn no_reply_leaves_before_its_write_is_safe() {
         clients.retain(|_| observer.run_args(&[b"EXISTS", keys.next().as_slice()]) == ":1");
         assert!(!clients.is_empty());
         clients.iter().for_each(assert_has_no_reply);
-        limit_files(&server, None);
+        server.limit_files(None);
         clients.iter_mut().for_each(|client| assert_eq!(client.reply(), ":1"));
     }
 }
@@ -126,44 +122,77 @@ fn a_long_script_does_not_hide_the_other_requests_of_its_round() {
     }
 }
 
-/// Starts a server for which a system call fails if its second argument is at least `least`, as in a
-/// container.
-fn start_without(call: libc::c_long, least: u32) -> TestServer {
-    use libc::{BPF_ABS, BPF_JEQ, BPF_JGE, BPF_JMP, BPF_LD, BPF_RET};
-    let step = |code: u32, k: u32, jf: u8| libc::sock_filter { code: code as u16, jt: 0, jf, k };
-    let second_argument = if cfg!(target_endian = "little") { 24 } else { 28 };
-    let mut filter = [
-        step(BPF_LD | BPF_ABS, 0, 0),
-        step(BPF_JMP | BPF_JEQ, call as u32, 3),
-        step(BPF_LD | BPF_ABS, second_argument, 0),
-        step(BPF_JMP | BPF_JGE, least, 1),
-        step(BPF_RET, libc::SECCOMP_RET_ERRNO | libc::EPERM as u32, 0),
-        step(BPF_RET, libc::SECCOMP_RET_ALLOW, 0),
-    ];
-    let (mut command, port) = (slotproof(), free_port());
-    command.args(["--port", &port.to_string(), "--bind", "127.0.0.1"]);
-    // SAFETY: the child only makes two system calls, with a pointer to data that outlives them.
-    unsafe {
-        command.pre_exec(move || {
-            let program = libc::sock_fprog { len: filter.len() as u16, filter: filter.as_mut_ptr() };
-            let is_set = libc::prctl(libc::PR_SET_NO_NEW_PRIVS, 1usize, 0usize, 0usize, 0usize) == 0
-                && libc::prctl(libc::PR_SET_SECCOMP, libc::SECCOMP_MODE_FILTER as usize, &raw const program)
-                    == 0;
-            if is_set { Ok(()) } else { Err(io::Error::last_os_error()) }
-        });
-    }
-    TestServer::spawn(command, port)
-}
-
 #[test]
 #[ignore = "slow"]
 fn clients_are_served_if_the_system_refuses_io_uring() {
-    // With the last filter the server starts with a ring, which fails in its first round.
-    for (call, least) in
-        [(libc::SYS_io_uring_setup, 0), (libc::SYS_io_uring_enter, 0), (libc::SYS_io_uring_enter, 1)]
-    {
-        let server = start_without(call, least);
+    for server in system::servers_with_refused_rings() {
         serves_all_kinds_of_clients(&server);
         assert_eq!(info(&mut server.client(), "io_uring_active"), 0);
+    }
+}
+
+#[cfg(target_os = "linux")]
+mod system {
+    use std::io;
+    use std::os::unix::process::CommandExt;
+
+    use crate::support::{TestServer, free_port, slotproof};
+
+    pub(super) fn has_ring() -> bool {
+        let ring: io::Result<io_uring::IoUring> =
+            io_uring::IoUring::builder().setup_single_issuer().setup_defer_taskrun().build(1);
+        ring.is_ok()
+    }
+
+    pub(super) fn servers_with_refused_rings() -> [TestServer; 3] {
+        // With the last filter the server starts with a ring, which fails in its first round.
+        [(libc::SYS_io_uring_setup, 0), (libc::SYS_io_uring_enter, 0), (libc::SYS_io_uring_enter, 1)]
+            .map(|(call, least)| start_without(call, least))
+    }
+
+    /// Starts a server for which a system call fails if its second argument is at least `least`, as in a
+    /// container.
+    fn start_without(call: libc::c_long, least: u32) -> TestServer {
+        use libc::{BPF_ABS, BPF_JEQ, BPF_JGE, BPF_JMP, BPF_LD, BPF_RET};
+        let step = |code: u32, k: u32, jf: u8| libc::sock_filter { code: code as u16, jt: 0, jf, k };
+        let second_argument = if cfg!(target_endian = "little") { 24 } else { 28 };
+        let mut filter = [
+            step(BPF_LD | BPF_ABS, 0, 0),
+            step(BPF_JMP | BPF_JEQ, call as u32, 3),
+            step(BPF_LD | BPF_ABS, second_argument, 0),
+            step(BPF_JMP | BPF_JGE, least, 1),
+            step(BPF_RET, libc::SECCOMP_RET_ERRNO | libc::EPERM as u32, 0),
+            step(BPF_RET, libc::SECCOMP_RET_ALLOW, 0),
+        ];
+        let (mut command, port) = (slotproof(), free_port());
+        command.args(["--port", &port.to_string(), "--bind", "127.0.0.1"]);
+        // SAFETY: the child only makes two system calls, with a pointer to data that outlives them.
+        unsafe {
+            command.pre_exec(move || {
+                let program = libc::sock_fprog { len: filter.len() as u16, filter: filter.as_mut_ptr() };
+                let is_set = libc::prctl(libc::PR_SET_NO_NEW_PRIVS, 1usize, 0usize, 0usize, 0usize) == 0
+                    && libc::prctl(
+                        libc::PR_SET_SECCOMP,
+                        libc::SECCOMP_MODE_FILTER as usize,
+                        &raw const program,
+                    ) == 0;
+                if is_set { Ok(()) } else { Err(io::Error::last_os_error()) }
+            });
+        }
+        TestServer::spawn(command, port)
+    }
+}
+
+/// Other systems have no io_uring, so they refuse it to each server.
+#[cfg(not(target_os = "linux"))]
+mod system {
+    use crate::support::TestServer;
+
+    pub(super) fn has_ring() -> bool {
+        false
+    }
+
+    pub(super) fn servers_with_refused_rings() -> [TestServer; 1] {
+        [TestServer::start(&super::BOTH_WAYS[0])]
     }
 }

@@ -9,6 +9,7 @@ const FILE_IN_USE: &str = "Another server uses the file ";
 const DIRECTORY_IN_USE: &str = "Another server uses the append-only directory ";
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn an_append_only_directory_has_one_server() {
     let (folder, other) = (Folder::empty(), Folder::empty());
     let first = folder.start("--appendonly yes --pidfile pid");
@@ -36,6 +37,7 @@ fn an_append_only_directory_has_one_server() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_snapshot_has_one_server() {
     let folder = Folder::empty();
     let first = folder.start(SAVES);
@@ -62,6 +64,7 @@ fn a_snapshot_has_one_server() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn servers_without_save_points_share_a_directory_until_one_saves() {
     let folder = Folder::empty();
     let [first, second] = [0; 2].map(|_| folder.start(""));
@@ -71,6 +74,7 @@ fn servers_without_save_points_share_a_directory_until_one_saves() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_lock_follows_the_directives() {
     let (folder, other) = (Folder::empty(), Folder::empty());
     let (first, second) = (folder.start(SAVES), other.start(SAVES));
@@ -95,6 +99,7 @@ fn a_lock_follows_the_directives() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_node_does_not_move_onto_the_nodes_conf_of_another() {
     let (folder, other) = (Folder::empty(), Folder::empty());
     let [_first, second] = [&folder, &other].map(|it| it.start("--cluster-enabled yes"));

@@ -85,16 +85,18 @@ fn assert_has(text: &str, part: &str) {
 }
 
 #[test]
-#[cfg(target_os = "linux")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn bytes_before_an_invalid_record_are_read() -> io::Result<()> {
     let certificates = Certificates::new();
     let (_server, port) = start(&certificates, "");
     let mut client = TlsClient::of(&certificates, port);
     assert_eq!(client.run("PING"), "+PONG");
     let mut socket = socket2::Socket::from(client.0.get_ref().socket().try_clone()?);
+    #[cfg(target_os = "linux")]
     socket.set_tcp_cork(true)?;
     client.send(b"RPUSH list v\r\n");
     socket.write_all(&[&[23, 3, 3, 0, 32][..], &[0; 32]].concat())?;
+    #[cfg(target_os = "linux")]
     socket.set_tcp_cork(false)?;
     assert_eq!(TlsClient::of(&certificates, port).run("BRPOPLPUSH list other 0"), "v");
     Ok(())

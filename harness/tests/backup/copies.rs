@@ -238,8 +238,8 @@ fn only_a_damaged_file_is_called_damaged() -> io::Result<()> {
 }
 
 #[test]
-#[cfg(target_os = "linux")]
-#[ignore = "slow"]
+#[cfg_attr(target_os = "linux", ignore = "slow")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn data_beyond_the_memory_is_refused() -> io::Result<()> {
     // One letter, and references that repeat it 264 times each.
     let compressed = |references: u32| {

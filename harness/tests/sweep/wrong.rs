@@ -78,8 +78,8 @@ fn the_scripts_that_keep_values_pass_on_a_healthy_cluster() -> io::Result<()> {
 }
 
 #[test]
-#[cfg(target_os = "linux")]
-#[ignore = "needs redis-server"]
+#[cfg_attr(target_os = "linux", ignore = "needs redis-server")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_program_can_assume_one_port_for_all_nodes() -> io::Result<()> {
     let reserved = ReservedPort::for_node()?;
     let port = reserved[0].number;

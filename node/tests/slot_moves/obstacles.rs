@@ -1,7 +1,5 @@
 //! A hand-over that can't succeed holds no client and evicts no key. Its source names the node and the reason.
 
-use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
-
 use super::stage::{JOB, Node, Relay, fill, pair, replicas_of, say};
 use crate::support::field;
 
@@ -41,6 +39,7 @@ fn a_node_that_copies_a_master_and_is_not_its_replica_is_named() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_node_that_cannot_save_is_named_and_goes_on_serving() {
     let (source, target) = pair(Node::start(""), Node::start("--save 3600 1"));
     let replica = Node::start("");
@@ -48,24 +47,20 @@ fn a_node_that_cannot_save_is_named_and_goes_on_serving() {
     fill(&source);
     source.run("SETRANGE {a}long 2000000 v");
     for node in [&target, &replica] {
-        let limit = |current| {
-            let limit = Rlimit { current, ..getrlimit(Resource::Fsize) };
-            prlimit(Some(Pid::from_child(&node.server.child)), Resource::Fsize, limit).expect("a limit")
-        };
-        let before = limit(Some(1_000_000));
+        node.server.limit_files(Some(1_000_000));
         source.migrate(&target);
         fails_early(&source, &node.id, "The journal of the import can't be written: File too large");
         assert_eq!(target.client().run_args(&[b"SET", b"", b"own"]), "+OK");
-        limit(before.current);
+        node.server.limit_files(None);
     }
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_target_whose_append_only_file_is_full_says_so() {
     let (source, target) = pair(Node::start(""), Node::start("--appendonly yes"));
     fill(&source);
-    let full = Rlimit { current: Some(0), ..getrlimit(Resource::Fsize) };
-    prlimit(Some(Pid::from_child(&target.server.child)), Resource::Fsize, full).expect("a limit");
+    target.server.limit_files(Some(0));
     source.migrate(&target);
     fails_early(&source, &target.id, "File too large");
 }

@@ -19,7 +19,7 @@ use std::process::{Command, Stdio};
 use std::sync::mpsc::{self, Receiver};
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal, WaitOptions, kill_process, waitpid};
+use rustix::process::{Pid, Resource, Signal, WaitOptions, kill_process, waitpid};
 use tempfile::TempDir;
 
 use launcher::{NotReady, PATIENCE, Process, on_port};
@@ -176,6 +176,26 @@ impl TestServer {
 
     pub fn client(&self) -> TestClient {
         TestClient::connect(self.port)
+    }
+
+    /// Limits the size of all files of the process, in bytes. This has the effect of a full disk.
+    /// `None` makes room again. It needs Linux.
+    pub fn limit_files(&self, bytes: Option<u64>) {
+        self.limit(Resource::Fsize, bytes);
+    }
+
+    /// Sets a soft limit of the process, and returns the old one. `None` stands for the hard limit.
+    #[cfg(target_os = "linux")]
+    pub fn limit(&self, resource: Resource, current: Option<u64>) -> Option<u64> {
+        use rustix::process::{Rlimit, getrlimit, prlimit};
+        let maximum = getrlimit(resource).maximum;
+        let limit = Rlimit { current: current.or(maximum), maximum };
+        prlimit(Some(Pid::from_child(&self.child)), resource, limit).expect("the child is ours").current
+    }
+
+    #[cfg(not(target_os = "linux"))]
+    pub fn limit(&self, _: Resource, _: Option<u64>) -> Option<u64> {
+        panic!("only Linux changes the limits of another process")
     }
 
     /// Calls `work` while the process stands still.
