@@ -23,6 +23,22 @@ jobs:
       - run: rustup toolchain install stable --profile minimal --component rustfmt,clippy && rustup default stable
       - run: scripts/test-all
 
+  other-systems:
+    name: types for macOS and ARM
+    # Each system has its own C compiler, so no other is needed.
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { target: aarch64-apple-darwin, runner: macos-15 }
+          - { target: aarch64-unknown-linux-gnu, runner: ubuntu-24.04-arm }
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - run: rustup toolchain install stable --profile minimal && rustup default stable
+      - run: scripts/check-targets ${{ matrix.target }}
+
   minimum-rust:
     name: minimum Rust version
     runs-on: ubuntu-24.04
