@@ -5,7 +5,7 @@ use std::fmt;
 
 use serde::Serialize;
 
-use super::meanings::property_in_words;
+use super::meanings::{property_in_words, violation_in_words};
 use super::questions::Asks;
 use super::scenario::{Assumption, Evidence, Scenario, ScenarioError};
 use super::world::{Extension, Findings, Judged, Standing, World};
@@ -261,7 +261,7 @@ impl fmt::Display for Comparison {
                 let note = |name: &str| if it.after.unlisted.contains_key(name) { " (unlisted)" } else { "" };
                 let title = |name: &&str| match it.after.result(name).filter(|result| result.asks.is_some()) {
                     Some(answer) => format!("{name} ({})", answer.in_words()),
-                    None => format!("{}{}", property_in_words(name), note(name)),
+                    None => format!("{}{}", violation_in_words(name), note(name)),
                 };
                 Vec::from_iter(it.with(shift).iter().map(title)).join(", ")
             })?;
@@ -270,7 +270,7 @@ impl fmt::Display for Comparison {
             if it.with(Shift::Fixed).is_empty() {
                 String::new()
             } else {
-                Vec::from_iter(it.still_violated_unlisted().into_iter().map(property_in_words)).join(", ")
+                Vec::from_iter(it.still_violated_unlisted().into_iter().map(violation_in_words)).join(", ")
             }
         })?;
         self.group(f, "not tried, with or without the change", &|Compared { before, after, .. }| {

@@ -62,6 +62,66 @@ pub const MEANINGS: &[(&str, &str)] = &[
     ("L12", "all nodes come to agree on members and roles"),
 ];
 
+/// Each code with a clause that is true if the property is violated.
+const VIOLATIONS: &[(&str, &str)] = &[
+    ("S1", "two masters claim a slot in one epoch"),
+    ("S2", "a master votes twice in one epoch"),
+    ("S3", "an election has two winners or a winner without a majority"),
+    ("S4", "a config epoch decreases"),
+    ("S5", "a node is marked FAIL without a majority"),
+    ("S6", "a client misses a written key"),
+    ("S6m", "a write is lost without replication lag as its cause"),
+    ("S7", "a key is on two masters"),
+    ("S8", "a deleted key comes back"),
+    ("S9", "a node takes a slot without a greater epoch"),
+    ("S10", "a former owner deletes a key that has not moved"),
+    ("S11", "a replica follows no master or owns slots"),
+    ("S12", "a shard has no master with slots or several"),
+    ("S13", "separate clusters merge"),
+    ("S14", "a multi-key command misses some of its keys"),
+    ("S15", "a restart loses a master's claim or vote"),
+    ("S16", "a node's effects contradict its state"),
+    ("S17", "a replica diverges from its master"),
+    ("S18", "a master serves without a confirmed write"),
+    ("S19", "every node loses a confirmed write"),
+    ("S20", "a node departs from the hand-over's specification"),
+    ("S21", "reads at masters are not linearizable"),
+    ("S22", "a read at a replica misses a key"),
+    ("S23", "a node omits a heartbeat or sends a wrong one"),
+    ("S24", "a node admits or forgets a peer wrongly"),
+    ("S25", "a node records a wrong address of a peer"),
+    ("S26", "an epoch fails to spread or changes without a cause"),
+    ("S27", "a node handles a claim of a slot wrongly"),
+    ("S28", "a node takes or records a wrong role"),
+    ("S29", "a node fails to save what its next start needs"),
+    ("S30", "a suspicion begins or ends at a wrong time"),
+    ("S31", "a node handles failure reports wrongly"),
+    ("S32", "a node misjudges whether the cluster is ok"),
+    ("S33", "a replica asks for votes wrongly or fails to ask"),
+    ("S34", "a master grants or refuses a vote wrongly"),
+    ("S35", "a candidate miscounts its votes or fails to take over"),
+    ("S36", "a manual failover pauses or proceeds wrongly"),
+    ("S37", "a node serves while the cluster or the slot is down"),
+    ("S38", "a node serves or redirects a request wrongly"),
+    ("S39", "a node handles ASK or ASKING wrongly"),
+    ("S40", "SETSLOT has a wrong result"),
+    ("S41", "the mark of an open slot is lost or wrong"),
+    ("S42", "a command is refused wrongly or has a wrong effect"),
+    ("S43", "a node breaks a promise for another input"),
+    ("L1", "a slot ends with no owner or with several"),
+    ("L2", "nodes disagree forever on owners or epochs"),
+    ("L3", "two masters keep the same config epoch"),
+    ("L4", "a failed master is never replaced"),
+    ("L5", "a slot stays open forever"),
+    ("L6", "a running node stays suspected"),
+    ("L7", "a removed node comes back"),
+    ("L8", "a replica never catches up"),
+    ("L9", "a minority goes on accepting writes"),
+    ("L10", "a failure is never detected"),
+    ("L11", "a cluster with all its owners fails to serve"),
+    ("L12", "nodes disagree forever on members or roles"),
+];
+
 const SUBJECT_PREFIX: &str = "the property that ";
 
 /// Returns the meaning of a code, or `None` for another name, such as that of a question.
@@ -80,6 +140,14 @@ pub fn property_in_words(code: &str) -> String {
 pub fn property_as_subject(code: &str) -> String {
     let prefix = if meaning(code).is_some() { SUBJECT_PREFIX } else { "" };
     format!("{prefix}{}", property_in_words(code))
+}
+
+/// Returns what goes wrong if a property is violated, with its code: `a client misses a written key
+/// (S6)`. This is the name of a violation in titles and lists, where [`property_in_words`] would read
+/// like good news. Any other name comes back unchanged.
+pub fn violation_in_words(code: &str) -> String {
+    let found = VIOLATIONS.iter().find(|(known, _)| *known == code);
+    found.map_or_else(|| code.into(), |(_, violation)| format!("{violation} ({code})"))
 }
 
 /// Says that a property is violated, or that the forbidden state with this name happens.
@@ -103,6 +171,14 @@ pub(crate) fn code_of_subject(subject: &str) -> Option<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn each_property_has_words_for_its_violation() {
+        assert_eq!(violation_in_words("S8"), "a deleted key comes back (S8)");
+        assert_eq!(violation_in_words("mine"), "mine");
+        assert!(VIOLATIONS.iter().map(|it| it.0).eq(MEANINGS.iter().map(|it| it.0)));
+        assert!(VIOLATIONS.iter().all(|(_, words)| !words.contains([',', ';', ':', '('])));
+    }
 
     #[test]
     fn a_code_follows_its_meaning_and_is_read_again() {
