@@ -4,7 +4,7 @@ mod cli;
 
 use std::process::ExitCode;
 
-use clap::{CommandFactory, Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use slotproof_node::memory::Counting;
 
 /// Counts allocated memory, because `slotproof node` has to observe `maxmemory`.
@@ -57,28 +57,48 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    let arguments = match cli::entry::arguments() {
-        Ok(arguments) => arguments,
-        Err(why) => Cli::command().error(clap::error::ErrorKind::InvalidValue, why).exit(),
-    };
-    match Cli::parse_from(arguments).command {
+    let exit = match parse().command {
         Command::Audit(args) => cli::audit::run(&args),
         Command::Bench(args) => cli::bench::run(&args),
         Command::Check(args) => cli::check::run(&args),
         Command::Cluster(args) => cli::cluster::run(&args),
-        Command::Completions(args) => cli::shell::completions(&args, Cli::command()),
+        Command::Completions(args) => cli::shell::completions(&args, tool()),
         Command::Conform(args) => cli::conform::run(&args),
         Command::Demo(args) => cli::demo::run(&args),
         Command::Explain(args) => cli::explain::run(&args),
         Command::Explore(args) => cli::explore::run(&args),
-        Command::Man(args) => cli::shell::man(&args, Cli::command()),
+        Command::Man(args) => cli::shell::man(&args, tool()),
         Command::Replay(args) => cli::replay::run(&args),
         Command::Plan(args) => cli::plan::run(&args),
         Command::Prove(args) => cli::prove::run(&args),
         Command::Reshard(args) => cli::reshard::run(&args),
         Command::Simulate(args) => cli::simulate::run(&args),
         Command::Torture(args) => cli::torture::run(&args),
-        Command::Node { args } => slotproof_node::run(&args),
-        Command::VariantNode { variant, args } => variant.run(&args),
-    }
+        Command::Node { args } => return slotproof_node::run(&args),
+        Command::VariantNode { variant, args } => return variant.run(&args),
+    };
+    exit.into()
+}
+
+/// Returns the definition of the command line, with its whole help.
+fn tool() -> clap::Command {
+    cli::help::complete(Cli::command())
+}
+
+/// Reads the command line. After a mistake or a request for help, it ends the process.
+fn parse() -> Cli {
+    let mut tool = tool();
+    let arguments = match cli::entry::arguments() {
+        Ok(arguments) => arguments,
+        Err(why) => tool.error(clap::error::ErrorKind::InvalidValue, why).exit(),
+    };
+    let parsed = tool.try_get_matches_from_mut(arguments).and_then(|it| Cli::from_arg_matches(&it));
+    parsed.unwrap_or_else(|error| {
+        let typed = Vec::from_iter(std::env::args_os().skip(1).map(|it| it.to_string_lossy().into_owned()));
+        let Some(advice) = cli::slips::advice(&tool, &typed).filter(|_| error.use_stderr()) else {
+            error.exit()
+        };
+        cli::out::mistake(advice);
+        std::process::exit(cli::exit::Exit::Mistake as i32)
+    })
 }

@@ -8,7 +8,7 @@ use serde_json::Value;
 use slotproof::lab::tools::run;
 use slotproof_model::Rules;
 use slotproof_model::check::compare::Comparison;
-use slotproof_model::check::meanings::{MEANINGS, property_in_words};
+use slotproof_model::check::meanings::{MEANINGS, property_in_words, violation_in_words};
 use slotproof_model::check::scenario::Scenario;
 use slotproof_model::check::world::World;
 
@@ -53,10 +53,12 @@ fn code_in(line: &str) -> String {
 /// Reads the lines below the summary, up to the first note or answer.
 fn of_terminal(output: &str) -> Words {
     let lines = output.lines().skip_while(|line| !line.contains(" states, depth ")).skip(1);
-    let is_property =
-        |title: &str| MEANINGS.iter().any(|(code, _)| title.starts_with(&property_in_words(code)));
+    let is_property = |word: &str, title: &str| {
+        let in_words = if word == "violated" { violation_in_words } else { property_in_words };
+        MEANINGS.iter().any(|(code, _)| title.starts_with(&in_words(code)))
+    };
     let results =
-        lines.map_while(|line| line.trim().split_once(": ").filter(|(_, title)| is_property(title)));
+        lines.map_while(|line| line.trim().split_once(": ").filter(|(word, title)| is_property(word, title)));
     results.map(|(word, title)| (code_in(title), word.into())).collect()
 }
 
@@ -365,7 +367,7 @@ fn the_tool_and_the_library_say_the_same_about_a_changed_switch() -> io::Result<
         (
             "valkey-unknown-slots --switch slotless_claims_are_checked=true".into(),
             1,
-            "a failed master is replaced (L4) (unlisted)",
+            "a failed master is never replaced (L4) (unlisted)",
         ),
         ("--family none".into(), 2, "no family"),
         ("--family handover-any-long-fault --max-states 1".into(), 2, "only long worlds"),

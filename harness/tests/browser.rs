@@ -3,7 +3,6 @@
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
-use std::os::unix::fs::MetadataExt;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
@@ -79,7 +78,7 @@ fn looked_at(page: &str, script: &str, dark: bool) -> io::Result<Vec<String>> {
         &address,
     ];
     // The user root can start Chromium only without its sandbox.
-    if std::fs::metadata("/proc/self")?.uid() == 0 {
+    if rustix::process::geteuid().is_root() {
         words.insert(0, "--no-sandbox");
     }
     if dark {
@@ -168,7 +167,7 @@ fn the_report_of_all_has_four_sets_of_rules_and_can_be_sorted() -> io::Result<()
     run(&tool().to_string_lossy(), &words, "", Duration::from_secs(300))?.success()?;
     let page = std::fs::read_to_string(dir.path().join("index.html"))?;
     assert!(page.contains("</td><td><a href=\"world-failover-late-votes-4.html\">nothing<"), "{page}");
-    let violated = slotproof::report::check::property_in_words("S3");
+    let violated = slotproof::report::check::violation_in_words("S3");
     assert!(
         page.contains(&format!("<td><a href=\"world-failover-late-votes.html\">{violated}</a></td>")),
         "{page}"

@@ -52,7 +52,7 @@ fn a_search_goes_on_after_a_signal_with_the_same_output() -> io::Result<()> {
         let mut child = Process(command.spawn()?);
         let (mut stderr, mut line) = (BufReader::new(child.0.stderr.take().expect("piped")), String::new());
         stderr.read_line(&mut line)?;
-        assert!(line.contains("is violated in"), "{line}");
+        assert!(line.contains(": violated in "), "{line}");
         signal(child.0.id(), name)?;
         child.0.wait()?;
         // A process may be killed in the middle of a record.
@@ -159,7 +159,8 @@ fn a_checkpoint_that_cannot_grow_is_an_error_and_can_be_resumed() -> io::Result<
 }
 
 #[test]
-#[ignore = "slow"]
+#[cfg_attr(target_os = "linux", ignore = "slow")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_search_says_when_the_disk_cannot_keep_it_within_its_memory() -> io::Result<()> {
     let output = check("gossip-2-reset --max-memory 1K", Path::new(""))?;
     assert_eq!(output.status.code(), Some(3), "{}", output.text());
@@ -169,7 +170,8 @@ fn a_search_says_when_the_disk_cannot_keep_it_within_its_memory() -> io::Result<
 }
 
 #[test]
-#[ignore = "long: 60 s"]
+#[cfg_attr(target_os = "linux", ignore = "long: 60 s")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_search_that_does_not_fit_into_memory_goes_on_with_the_disk() -> io::Result<()> {
     let json = |words: &str| -> io::Result<Value> {
         Ok(serde_json::from_str(&check(words, Path::new(""))?.stdout)?)

@@ -53,15 +53,15 @@ const BANNED: &[(&[&str], &str)] = &[
 
 #[test]
 fn no_help_uses_a_banned_word() -> io::Result<()> {
-    let mut commands = vec![String::new(), " reshard".into()];
+    // The script names each command as `&'slotproof;cluster;fix'= {`.
+    let script = says(&["completions", "elvish"])?.success()?.stdout;
+    let paths =
+        script.lines().filter_map(|line| line.trim().strip_prefix("&'slotproof")?.strip_suffix("'= {"));
+    let commands = paths.filter(|path| !path.contains(";help") && *path != ";variant-node");
     let mut mistakes = Vec::new();
     let mut read = Vec::new();
-    while let Some(command) = commands.pop() {
+    for command in commands.map(|path| path.replace(';', " ")) {
         let help = says(&Vec::from_iter(command.split_whitespace().chain(["--help"])))?.success()?.stdout;
-        let listed = help.lines().skip_while(|line| *line != "Commands:").skip(1);
-        let names = listed.map_while(|line| line.strip_prefix("  ")?.split(' ').next());
-        let names = names.filter(|name| !["", "help"].contains(name));
-        commands.extend(names.map(|name| format!("{command} {name}")));
         // Flags, placeholders, paths and names in backticks keep their marks, so they never match.
         let words = help.split_whitespace().map(|word| word.trim_matches(['.', ',', ':', ';', '(', ')']));
         let prose = format!(" {} ", Vec::from_iter(words).join(" ").to_lowercase());

@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde_json::Value;
 use slotproof::lab::cluster::{Process, signal};
 use slotproof::lab::tools::{Output, run};
-use slotproof_model::check::meanings::{property_as_subject, property_in_words};
+use slotproof_model::check::meanings::{property_in_words, violation_in_words};
 
 use crate::support::tool;
 
@@ -28,7 +28,8 @@ fn outcome<'a>(checked: &'a Value, property: &str) -> &'a Value {
 }
 
 #[test]
-#[ignore = "slow"]
+#[cfg_attr(target_os = "linux", ignore = "slow")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn exit_statuses_tell_how_a_check_ended() -> io::Result<()> {
     for (words, status) in [
         ("gossip-2", 0),
@@ -45,7 +46,7 @@ fn exit_statuses_tell_how_a_check_ended() -> io::Result<()> {
         let ended = check(words)?;
         assert_eq!(ended.status.code(), Some(status), "{words}: {}", ended.text());
     }
-    assert!(check("--help")?.stdout.contains("3  a limit or Ctrl-C ended a search"));
+    assert!(check("--help")?.stdout.contains("3    a limit or Ctrl-C ended a search"));
     Ok(())
 }
 
@@ -94,8 +95,8 @@ fn the_first_violation_is_told_and_ends_the_search() -> io::Result<()> {
     // One run violates both properties. They are judged where runs end, and not in every state.
     let met = |name| {
         format!(
-            "migration-two-operators: {} is violated in 8 steps (expected); the search ends\n",
-            property_as_subject(name)
+            "migration-two-operators: violated in 8 steps: {} (expected); the search ends\n",
+            violation_in_words(name)
         )
     };
     assert_eq!(ended.stderr, met("L2") + &met("L5"));
@@ -120,7 +121,7 @@ fn an_interrupted_search_tells_how_far_it_came() -> io::Result<()> {
     let mut stderr = BufReader::new(child.0.stderr.take().expect("piped"));
     let mut line = String::new();
     stderr.read_line(&mut line)?;
-    assert!(line.contains("the property that all nodes come to agree on owners and epochs (L2) is violated in 8 steps (expected); the search goes on"), "{line}");
+    assert!(line.contains("violated in 8 steps: nodes disagree forever on owners or epochs (L2) (expected); the search goes on"), "{line}");
     signal(child.0.id(), "INT")?;
     let mut stdout = String::new();
     child.0.stdout.take().expect("piped").read_to_string(&mut stdout)?;

@@ -11,6 +11,7 @@ mod browser;
 mod checkpoints;
 mod client;
 mod cluster;
+mod command_line;
 mod conform;
 mod contract;
 mod current_cli;

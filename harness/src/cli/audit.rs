@@ -1,6 +1,5 @@
 //! `slotproof audit`: reads every node of a cluster and says what is wrong.
 
-use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
@@ -8,13 +7,8 @@ use slotproof::admin::audit::{Level, Severity, audit_saved, audit_with_migration
 use slotproof::report::check::limits;
 
 use super::entry::{Files, Login};
+use super::exit::Exit;
 use super::out;
-
-const STATUSES: &str = "\
-Exit status:
-  0  no finding has the severity of --fail-on or a higher one
-  1  such a finding was made
-  2  wrong arguments, a file cannot be read, or the node does not answer";
 
 /// Read every node of a cluster and report what is wrong. Nothing is changed.
 ///
@@ -23,7 +17,6 @@ Exit status:
 /// names replicas without data, and hosts whose loss would cost a whole shard or the majority of
 /// the masters. `slotproof cluster fix` repairs most of these problems.
 #[derive(Args, Debug)]
-#[command(after_help = STATUSES)]
 pub(crate) struct Audit {
     /// A node of the cluster: host:port, host port, or a URL such as rediss://user:password@host:port.
     /// After --file, further files or folders.
@@ -48,13 +41,13 @@ pub(crate) struct Audit {
     /// List each known bug of the servers' versions.
     #[arg(long)]
     verbose: bool,
-    /// How long a node may take for one reply, like 10s. A node that takes longer is reported as a
-    /// problem.
+    /// How long a node may take for one reply, like 10s, and at least 1s. A node that takes longer
+    /// is reported as a problem.
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = limits::duration)]
     timeout: Duration,
 }
 
-pub(crate) fn run(args: &Audit) -> ExitCode {
+pub(crate) fn run(args: &Audit) -> Exit {
     let entry = args.entry.join(":");
     let audit = args.files.read_with(&args.entry).and_then(|saved| match saved {
         Some(views) => audit_saved(&views),
@@ -65,7 +58,7 @@ pub(crate) fn run(args: &Audit) -> ExitCode {
         Ok(audit) => audit,
         Err(e) => {
             out::mistake(e);
-            return ExitCode::from(2);
+            return Exit::Mistake;
         }
     };
     audit.report.findings.retain(|finding| !args.ignore.iter().any(|name| name == finding.kind));
@@ -76,12 +69,12 @@ pub(crate) fn run(args: &Audit) -> ExitCode {
             Ok(text) => out::line(text),
             Err(e) => {
                 out::mistake(e);
-                return ExitCode::from(2);
+                return Exit::Mistake;
             }
         },
     }
     let fails = audit.report.findings.iter().any(|finding| finding.severity() >= args.fail_on);
-    if fails { ExitCode::FAILURE } else { ExitCode::SUCCESS }
+    if fails { Exit::Failure } else { Exit::Success }
 }
 
 /// Describes a kind of finding, for `slotproof explain`.

@@ -2,13 +2,13 @@
 
 use std::io;
 use std::path::PathBuf;
-use std::process::ExitCode;
 
 use clap::Args;
 use slotproof::lab::bench::{
     Contestant, Plan, Report, Sweep, atomic, chart, compare, compare_with_tls, number, reshard, sweep,
 };
 
+use super::exit::Exit;
 use super::out;
 
 /// Measure this server and others in turn: SET, GET, memory, large values, MIGRATE and the move of slots.
@@ -66,13 +66,13 @@ pub(crate) struct Bench {
     svg: Option<PathBuf>,
 }
 
-pub(crate) fn run(args: &Bench) -> ExitCode {
+pub(crate) fn run(args: &Bench) -> Exit {
     match all(args) {
-        Ok(()) => ExitCode::SUCCESS,
+        Ok(()) => Exit::Success,
         Err(e) => {
             out::passed();
             out::mistake(e);
-            ExitCode::FAILURE
+            Exit::Failure
         }
     }
 }

@@ -10,6 +10,8 @@ use slotproof::admin::operate::{Fix, FixOptions, MemberOptions, MigrationOptions
 use slotproof::admin::planner::{AcceptedRisks, Strategy};
 use slotproof::report::check::limits;
 
+use super::times;
+
 #[derive(Args, Debug)]
 pub(super) struct Resharding {
     /// Ids or addresses of the nodes that give slots, separated by commas, or all.
@@ -157,9 +159,8 @@ impl Promotion {
 
 #[derive(Args, Debug)]
 pub(super) struct Moves {
-    /// Time limit of one MIGRATE, in milliseconds. The default is 60000.
-    #[arg(long, alias = "cluster-timeout", value_name = "MS",
-          value_parser = clap::value_parser!(u64).range(1..=86_400_000))]
+    /// Time limit of one MIGRATE, 60s by default. A bare number is in milliseconds.
+    #[arg(long, alias = "cluster-timeout", value_name = "DURATION", value_parser = times::millis(1..=86_400_000))]
     timeout: Option<u64>,
     /// Number of keys that one MIGRATE moves. By default a batch begins with 10 keys, and grows up
     /// to 1000 while it blocks the source for about 10 ms at most. Between masters of Valkey or

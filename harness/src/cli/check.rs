@@ -1,49 +1,37 @@
 //! `slotproof check`: lists and runs scenarios.
 
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use clap::Args;
 use slotproof::input::read_text;
 use slotproof::report::check::limits::{self, Limit, Limits};
-use slotproof::report::check::{Method, News, Run, Status, property_as_subject};
+use slotproof::report::check::{Method, News, Run, Status, property_as_subject, violation_in_words};
 use slotproof_model::Rules;
 use slotproof_model::check::limits::MAX_WORLD_BYTES;
 use slotproof_model::check::scenario::{BUILT_IN, Evidence, Expect, PROPERTIES, Scenario, ScenarioError};
 use slotproof_model::check::world::{LEGEND, Reduction};
 use slotproof_model::check::{language, retrace};
 
+use super::exit::Exit;
 use super::files::{RunFiles, stories};
 use super::pages::Shown;
 use super::spread::{Divided, Json, Processes, is_child};
 use super::storage::DiskOptions;
 use super::table::{self, Sweep};
-use super::{explain, interrupt, out, pages, switched};
-
-const STATUSES: &str = "\
-Exit status:
-  0  all results are those that the worlds expect
-  1  a result is not, or a search has reached a bound of its world
-  2  wrong arguments, or a mistake in a file; other files are explored anyway
-  3  a limit or Ctrl-C ended a search, and nothing unexpected was found until then
-The tables of --compare and --sweep show what was found, and are not compared with what a file expects.
-With --switch, 1 says that a world may be worse, and 3 that one was sampled, cut off or is in doubt.
-To see the counterexample of a property that it calls unlisted, add the property to [expect].";
+use super::{explain, interrupt, out, pages, slips, switched};
 
 /// Says how a world can count the writes that replication lag loses.
 pub(super) const HOW_TO_COUNT_LAG: &str = "They count if [expect] asks whether clients find every key (S6), \
     and not whether only replication lag loses writes (S6m).";
 
-/// The exit status if an argument or a file has a mistake.
-const MISTAKE: u8 = 2;
-/// The exit status if a limit has ended a search.
-pub(super) const NOT_FINISHED: u8 = 3;
-
-/// Explore all states of worlds, and compare the results with the expected ones.
+/// Explore all states of worlds, and compare the results with the expected ones. A world is a model of a few
+/// nodes. To check a running cluster, use `slotproof audit`.
+///
+/// The tables of --compare and --sweep show what was found, and are not compared with what a file expects.
+/// To see the counterexample of a property that --switch calls unlisted, add the property to `[expect]`.
 #[derive(Args, Debug)]
-#[command(after_help = STATUSES)]
 pub(crate) struct Check {
     /// Names of built-in worlds, or world files. Without any, all built-in worlds run,
     /// except for the long ones, which need --all.
@@ -131,9 +119,13 @@ pub(crate) struct Check {
     quiet: bool,
 }
 
-pub(crate) fn run(args: &Check) -> ExitCode {
+pub(crate) fn run(args: &Check) -> Exit {
     if is_child() {
         out::mute();
+    }
+    if let Some(advice) = slips::node_as_world(&args.scenarios) {
+        out::mistake(advice);
+        return Exit::Mistake;
     }
     let result = args.explain.as_deref().map_or_else(|| all(args), explain_key);
     args.processes.close();
@@ -141,12 +133,12 @@ pub(crate) fn run(args: &Check) -> ExitCode {
         Ok(status) => status,
         Err(e) => {
             out::mistake(e);
-            ExitCode::from(MISTAKE)
+            Exit::Mistake
         }
     }
 }
 
-fn explain_key(name: &str) -> Result<ExitCode, ScenarioError> {
+fn explain_key(name: &str) -> Result<Exit, ScenarioError> {
     let keys = if name == "all" { language::keys() } else { language::explain(language::current_name(name)) };
     if keys.is_empty() {
         return Err(ScenarioError(format!("no key {name:?}: `slotproof check --explain all` lists them")));
@@ -157,10 +149,10 @@ fn explain_key(name: &str) -> Result<ExitCode, ScenarioError> {
     if ["script", "resume"].contains(&name) {
         out::line(language::script_lines());
     }
-    Ok(ExitCode::SUCCESS)
+    Ok(Exit::Success)
 }
 
-fn all(args: &Check) -> Result<ExitCode, ScenarioError> {
+fn all(args: &Check) -> Result<Exit, ScenarioError> {
     let names: Vec<String> = if let Some(family) = &args.family {
         Scenario::built_in_family(family)?.into_iter().map(|it| it.name).collect()
     } else if args.scenarios.is_empty() {
@@ -173,7 +165,7 @@ fn all(args: &Check) -> Result<ExitCode, ScenarioError> {
     let (names, mut scenarios): (Vec<String>, Vec<Scenario>) = names.into_iter().filter_map(read).unzip();
     let mut mistaken = scenarios.len() < wanted;
     if scenarios.is_empty() {
-        return Ok(ExitCode::from(MISTAKE));
+        return Ok(Exit::Mistake);
     }
     if let Some(rules) = &args.rules {
         for s in &mut scenarios {
@@ -194,7 +186,7 @@ fn all(args: &Check) -> Result<ExitCode, ScenarioError> {
         for s in &scenarios {
             out::line(format_args!("{:<30} {:<18} {}", s.name, format!("{:?}", s.family), s.about));
         }
-        return Ok(if mistaken { ExitCode::from(MISTAKE) } else { ExitCode::SUCCESS });
+        return Ok(if mistaken { Exit::Mistake } else { Exit::Success });
     }
     if args.all {
         let further = |s: &Scenario| {
@@ -219,7 +211,7 @@ fn all(args: &Check) -> Result<ExitCode, ScenarioError> {
     };
     if !args.switch.is_empty() {
         let status = switched::run(args, &scenarios, &limits)?;
-        return Ok(if mistaken { ExitCode::from(MISTAKE) } else { status });
+        return Ok(if mistaken { Exit::Mistake } else { status });
     }
     if args.sweep.is_some() || !args.compare.is_empty() {
         let names: Vec<String> = if args.scenarios.is_empty() {
@@ -228,7 +220,7 @@ fn all(args: &Check) -> Result<ExitCode, ScenarioError> {
             names
         };
         let status = table::run(args, &names, &limits)?;
-        return Ok(if mistaken { ExitCode::from(MISTAKE) } else { status });
+        return Ok(if mistaken { Exit::Mistake } else { status });
     }
     let (mut good, mut finished) = (true, true);
     let mut told_steps = false;
@@ -293,12 +285,12 @@ fn all(args: &Check) -> Result<ExitCode, ScenarioError> {
         out::line(text);
     }
     if mistaken {
-        return Ok(ExitCode::from(MISTAKE));
+        return Ok(Exit::Mistake);
     }
     Ok(match (good, finished) {
-        (false, _) => ExitCode::FAILURE,
-        (true, false) => ExitCode::from(NOT_FINISHED),
-        (true, true) => ExitCode::SUCCESS,
+        (false, _) => Exit::Failure,
+        (true, false) => Exit::InDoubt,
+        (true, true) => Exit::Success,
     })
 }
 
@@ -400,8 +392,8 @@ fn tell_news(args: &Check, scenario: &Scenario, news: News<'_>) {
             let expected = if expected { "expected" } else { "NOT EXPECTED" };
             let goes_on = if args.first { "ends" } else { "goes on" };
             out::aside(format_args!(
-                "{name}: {} is violated in {steps} steps ({expected}); the search {goes_on}",
-                property_as_subject(property)
+                "{name}: violated in {steps} steps: {} ({expected}); the search {goes_on}",
+                violation_in_words(property)
             ));
         }
         News::Violation { .. } => {}
@@ -438,7 +430,9 @@ fn advise(scenario: &Scenario) {
         [] => {
             "  The file has every key that makes such a world smaller. It could only have fewer nodes, clients or faults"
         }
-        _ => "  A smaller world ends sooner. docs/check/scenarios.md explains what this file does not have yet:",
+        _ => {
+            "  A smaller world ends sooner. docs/check/scenarios.md explains what this file does not have yet:"
+        }
     });
     advice.iter().for_each(|change| out::line(format_args!("    {change}")));
     if let Some(name) = scenario.similar_built_in() {
@@ -453,7 +447,7 @@ fn tell(run: &Run, args: &Check) {
     for (word, properties) in run.groups() {
         for property in properties {
             let note = if property.is_expected { "" } else { ", NOT EXPECTED" };
-            out::line(format_args!("  {word}: {}{note}", property.title()));
+            out::line(format_args!("  {word}: {}{note}", Run::title(property)));
         }
     }
     if args.rules.is_some() && !quiet && stories(c).next().is_some() {

@@ -2,37 +2,27 @@
 //! redis-trib.
 
 use std::io;
-use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use slotproof::admin::manager::{self, Console, Create, NodeFilter, Rebalance, WayOn};
 use slotproof::admin::operate;
 
+use super::audit::{self, Audit};
 use super::backup::{Backup, Restore};
 use super::changes::{Discarding, Fixing, Promotion, Rebalancing, Resharding, Role};
-use super::console::{INTERRUPTED, Terminal, handle_signals};
+use super::console::{Terminal, handle_signals};
 use super::entry::{Entry, Login, NoQuestion, first_and_others};
+use super::exit::Exit;
 use super::json::{self, JsonLines};
 use super::replace::Replace;
 use super::{next, out};
 
 /// Time limit for one reply of a node, except for MIGRATE.
 const PATIENCE: Duration = Duration::from_secs(15);
-/// The exit status of a change that is complete, although data may be missing.
-pub(super) const DATA_IN_DOUBT: u8 = 3;
-
-const STATUSES: &str = "\
-Exit status:
-  0    the change is complete, and no master has lost data meanwhile
-  1    the command was refused, has failed, or has found a problem
-  2    wrong arguments
-  3    the change is complete, but data may be missing: the message names the slots and the copies
-  130  stopped by Ctrl-C";
 
 /// Create, check, change and repair a cluster of Slotproof, Valkey or Redis nodes.
 #[derive(Args, Debug)]
-#[command(after_help = STATUSES)]
 pub(crate) struct Cluster {
     #[command(subcommand)]
     command: Command,
@@ -41,7 +31,7 @@ pub(crate) struct Cluster {
     /// Print each step of a change, and all that its plan rests on.
     #[arg(long, global = true)]
     verbose: bool,
-    /// Print each event as one line of JSON. The last line has the exit status and any error.
+    /// Print each event, and then the exit status, as a line of JSON.
     #[arg(long, global = true)]
     json: bool,
 }
@@ -70,6 +60,7 @@ enum Command {
         #[arg(long, alias = "cluster-search-multiple-owners")]
         search_multiple_owners: bool,
     },
+    Audit(Audit),
     /// Print the keys, slots and replicas of each master.
     Info {
         #[command(flatten)]
@@ -190,7 +181,10 @@ impl Cluster {
     }
 }
 
-pub(crate) fn run(args: &Cluster) -> ExitCode {
+pub(crate) fn run(args: &Cluster) -> Exit {
+    if let Command::Audit(wanted) = &args.command {
+        return audit::run(wanted);
+    }
     let ended = match args.json {
         true => handle_signals().and_then(|()| work(&mut JsonLines::new(args.is_verbose()), args)),
         false => Terminal::new().and_then(|mut terminal| {
@@ -200,19 +194,19 @@ pub(crate) fn run(args: &Cluster) -> ExitCode {
     };
     let error = ended.err();
     let status = match &error {
-        None => 0,
-        Some(e) if e.kind() == io::ErrorKind::Interrupted => INTERRUPTED,
-        Some(e) if manager::is_doubt(e) => DATA_IN_DOUBT,
-        Some(_) => 1,
+        None => Exit::Success,
+        Some(e) if e.kind() == io::ErrorKind::Interrupted => Exit::Interrupted,
+        Some(e) if manager::is_doubt(e) => Exit::InDoubt,
+        Some(_) => Exit::Failure,
     };
     let next = error.as_ref().and_then(WayOn::of).and_then(|way| args.next(way));
     if args.json {
-        json::end(status, &error.map(|e| e.to_string()).unwrap_or_default(), next.as_deref());
+        json::end(status as u8, &error.map(|e| e.to_string()).unwrap_or_default(), next.as_deref());
     } else {
         error.into_iter().for_each(out::mistake);
         next.into_iter().for_each(out::aside);
     }
-    ExitCode::from(status)
+    status
 }
 
 fn work(console: &mut dyn Console, args: &Cluster) -> io::Result<()> {
@@ -225,6 +219,7 @@ fn work(console: &mut dyn Console, args: &Cluster) -> io::Result<()> {
         Command::Check { at, search_multiple_owners } => {
             manager::check(console, &at.address(), &access, *search_multiple_owners)
         }
+        Command::Audit(_) => unreachable!("an audit has its own output, so `run` starts it"),
         Command::Info { at } => manager::info(console, &at.address(), &access),
         Command::AddNode { node, entry, role, .. } => {
             operate::add_node(console, &role.wanted(node, entry), &access)

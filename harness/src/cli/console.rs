@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use slotproof::admin::manager::{Console, JobProgress, MAX_LISTED_SLOTS, Progress, Work};
 use tokio::signal::unix::{SignalKind, signal};
 
+use super::exit::Exit;
 use super::out;
 
 /// The longest answer, in bytes.
@@ -18,8 +19,6 @@ const MAX_DOTS: usize = 64;
 const JOB_PERIOD: Duration = Duration::from_secs(5);
 /// The longest pause between two lines of progress in a log.
 const LONGEST_PERIOD: Duration = Duration::from_secs(300);
-/// The exit status of a program that Ctrl-C has ended, as shells report it.
-pub(super) const INTERRUPTED: u8 = 130;
 
 /// No slot is moving, so a signal ends the process at once.
 const IDLE: u8 = 0;
@@ -119,7 +118,7 @@ fn interrupt() {
              it. To finish create or add-node, run the same command again",
         );
     }
-    std::process::exit(INTERRUPTED.into());
+    std::process::exit(Exit::Interrupted as i32);
 }
 
 fn share(done: usize, all: usize) -> Option<f64> {

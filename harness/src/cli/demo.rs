@@ -1,8 +1,6 @@
 //! `slotproof demo`: checks the protocol, runs a real cluster, moves slots under load, and replays
 //! the traces.
 
-use std::process::ExitCode;
-
 use clap::Args;
 use slotproof::admin::planner::Strategy;
 use slotproof::lab::demo::{DemoReport, Plan, run_with};
@@ -10,6 +8,7 @@ use slotproof::report::check::limits::Limits;
 use slotproof::report::check::{Method, News, Run, Status, property_in_words};
 use slotproof_model::check::scenario::{Evidence, Scenario};
 
+use super::exit::Exit;
 use super::out;
 
 /// Small worlds of the families. Each has a description for a newcomer, and the property whose result
@@ -67,13 +66,15 @@ pub(crate) struct Demo {
     keep: Option<std::path::PathBuf>,
 }
 
-pub(crate) fn run(args: &Demo) -> ExitCode {
+pub(crate) fn run(args: &Demo) -> Exit {
+    // SAFETY: The process has no other thread yet, so nothing reads the environment meanwhile.
+    unsafe { std::env::set_var(super::reshard::IN_DEMO, "1") };
     match all(args) {
-        Ok(true) => ExitCode::SUCCESS,
-        Ok(false) => ExitCode::FAILURE,
+        Ok(true) => Exit::Success,
+        Ok(false) => Exit::Failure,
         Err(e) => {
             out::mistake(e);
-            ExitCode::FAILURE
+            Exit::Failure
         }
     }
 }

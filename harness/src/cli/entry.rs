@@ -11,6 +11,7 @@ use slotproof::admin::manager::SavedViews;
 use slotproof::admin::reshard::Access;
 use slotproof::admin::resp::{Tls, TlsOptions, split_address};
 
+use super::help::CONNECTION;
 use super::url::{FromUrls, take_urls};
 
 static FROM_URLS: OnceLock<FromUrls> = OnceLock::new();
@@ -35,33 +36,34 @@ pub(super) struct Login {
         alias = "pass",
         value_name = "PASSWORD",
         global = true,
+        help_heading = CONNECTION,
         allow_hyphen_values = true
     )]
     password: Option<String>,
     /// User that the password belongs to.
-    #[arg(long, global = true)]
+    #[arg(long, global = true, help_heading = CONNECTION)]
     user: Option<String>,
     /// Connect with TLS. An address rediss://host:port and each of the next options imply this.
-    #[arg(long, global = true)]
+    #[arg(long, global = true, help_heading = CONNECTION)]
     tls: bool,
     /// File of the authorities that sign the certificates of the nodes. By default those of the system
     /// are trusted, and a certificate must name its host.
-    #[arg(long, value_name = "FILE", global = true)]
+    #[arg(long, value_name = "FILE", global = true, help_heading = CONNECTION)]
     cacert: Option<PathBuf>,
     /// Directory of such files, as `openssl rehash` names them.
-    #[arg(long, value_name = "DIR", global = true)]
+    #[arg(long, value_name = "DIR", global = true, help_heading = CONNECTION)]
     cacertdir: Option<PathBuf>,
     /// Certificate that this tool shows to the nodes.
-    #[arg(long, value_name = "FILE", global = true)]
+    #[arg(long, value_name = "FILE", global = true, help_heading = CONNECTION)]
     cert: Option<PathBuf>,
     /// Private key of that certificate.
-    #[arg(long, value_name = "FILE", global = true)]
+    #[arg(long, value_name = "FILE", global = true, help_heading = CONNECTION)]
     key: Option<PathBuf>,
     /// Name of the server that the TLS handshake asks for.
-    #[arg(long, value_name = "NAME", global = true)]
+    #[arg(long, value_name = "NAME", global = true, help_heading = CONNECTION)]
     sni: Option<String>,
     /// Accept any certificate of a node.
-    #[arg(long, global = true)]
+    #[arg(long, global = true, help_heading = CONNECTION)]
     insecure: bool,
 }
 

@@ -7,18 +7,17 @@
 pub(super) mod evidence;
 mod glossary;
 
-use std::process::ExitCode;
-
 use clap::Args;
 use slotproof_model::Rules;
 use slotproof_model::check::cards::{self, Card};
 use slotproof_model::check::language;
-use slotproof_model::check::meanings::{failure_in_words, property_as_subject, property_in_words};
+use slotproof_model::check::meanings::{property_as_subject, property_in_words, violation_in_words};
 use slotproof_model::check::questions;
 use slotproof_model::check::scenario::{Assumption, BUILT_IN, Deviation, Expect, Scenario};
 use slotproof_model::check::world::Standing;
 use slotproof_model::rules::Need;
 
+use super::exit::Exit;
 use super::out;
 use evidence::troubles;
 
@@ -40,6 +39,19 @@ const HARDENED: &str = "\
 The rules of Redis 7.0.15, with fixes for known bugs. docs/design/hardened.md says which bugs they prevent.
 A Slotproof node follows them by default. It can share a cluster with nodes of Redis.";
 
+const SWEEP: &str = "\
+sweep, a word with three meanings
+    slotproof torture commands
+        repeats a change of a cluster with a fault at each request. The manual calls this \"the sweep\".
+        See docs/operate/own-script.md.
+    slotproof check WORLD --sweep KEY=VALUES
+        explores a world with each of several values of one key, and prints one table.
+        See docs/check/scenarios.md.
+    slotproof bench --sweep memory|commands|replica|resident
+        measures many shapes of data or many commands, and lists the worst first.
+        See docs/server/performance.md.
+";
+
 /// The greatest number of similar words that are suggested for an unknown one.
 const MAX_SUGGESTIONS: usize = 5;
 /// The greatest number of entries that are listed because their text contains a word.
@@ -55,12 +67,12 @@ pub(crate) struct Explain {
     words: Vec<String>,
 }
 
-pub(crate) fn run(args: &Explain) -> ExitCode {
+pub(crate) fn run(args: &Explain) -> Exit {
     if args.words.is_empty() {
         out::line(list());
-        return ExitCode::SUCCESS;
+        return Exit::Success;
     }
-    let mut status = ExitCode::SUCCESS;
+    let mut status = Exit::Success;
     for (i, word) in subjects(&args.words).iter().enumerate() {
         if i > 0 {
             out::line("");
@@ -70,7 +82,7 @@ pub(crate) fn run(args: &Explain) -> ExitCode {
             Some(text) => out::line(text.trim_end()),
             None if mentions.is_empty() => {
                 out::mistake(unknown(word));
-                status = ExitCode::from(2);
+                status = Exit::Mistake;
                 continue;
             }
             None => out::line(format_args!("Nothing is called {word:?}.")),
@@ -177,7 +189,10 @@ fn by_name(subject: &str) -> Option<String> {
     let of_audit = || super::audit::explain(&subject.replace(' ', "-"));
     let of_rules = || rule_set(&name).or_else(|| subject.eq_ignore_ascii_case("deviations").then(deviations));
     let of_environment = || subject.eq_ignore_ascii_case("assumptions").then(assumptions);
+    let of_sweep =
+        || ["sweep", "sweeps"].iter().any(|it| subject.eq_ignore_ascii_case(it)).then(|| SWEEP.into());
     numbered(subject)
+        .or_else(of_sweep)
         .or_else(of_environment)
         .or_else(of_world)
         .or_else(of_rules)
@@ -323,7 +338,7 @@ fn switch(word: &str) -> Option<String> {
     text.extend(row.changed_in().iter().map(|versions| format!("- not as in redis_7_0: {versions}\n")));
     match row.need {
         Some(Need::World { world, violated, .. }) => {
-            let violated = failure_in_words(violated);
+            let violated = evidence::what_goes_wrong(violated);
             text.push_str(&format!("- with the value of redis_7_0, the world {world} fails: {violated}\n"));
         }
         Some(Need::Speed { .. }) => text.push_str("- the value of hardened only saves time\n"),
@@ -480,18 +495,28 @@ fn overview(name: &str) -> Option<String> {
         let steps =
             |name: &str| violated.split(", ").find_map(|v| v.strip_prefix(&format!("{name} "))?.parse().ok());
         let names = scenario.expect.iter().filter(|(_, e)| **e == expect);
-        text += &group(word, names.map(|(name, _)| (name.as_str(), steps(name))));
+        text += &group(word, expect, names.map(|(name, _)| (name.as_str(), steps(name))));
     }
     text.extend(scenario.conditions().iter().map(|(label, condition)| format!("\n{label}: {condition}\n")));
     Some(text)
 }
 
-/// Lists properties with their meanings and the steps of their counterexamples, below their result.
-pub(super) fn group<'a>(word: &str, properties: impl Iterator<Item = (&'a str, Option<usize>)>) -> String {
+/// Lists properties below their result: what holds, or what goes wrong and in how many steps.
+fn group<'a>(
+    word: &str,
+    result: Expect,
+    properties: impl Iterator<Item = (&'a str, Option<usize>)>,
+) -> String {
     let line = |(name, steps): (&str, Option<usize>)| {
-        let meaning = property(name).map_or(String::new(), |e| e.meaning());
+        let mut title = match property(name) {
+            Some(entry) if result == Expect::Holds => {
+                format!("{} ({name})", entry.meaning().trim_end_matches('.'))
+            }
+            _ => violation_in_words(name),
+        };
+        title.get_mut(..1).into_iter().for_each(str::make_ascii_uppercase);
         let steps = steps.map_or(String::new(), |n| format!(" The shortest counterexample has {n} steps."));
-        format!("    {} ({name}).{steps}\n", meaning.trim_end_matches('.'))
+        format!("    {title}.{steps}\n")
     };
     let (lines, (first, rest)) = (properties.map(line).collect::<String>(), word.split_at(1));
     if lines.is_empty() { lines } else { format!("\n{}{rest}\n{lines}", first.to_uppercase()) }
@@ -643,7 +668,10 @@ mod tests {
         }
         assert!(found.len() > 200 && used.len() > 50, "{} files name {used:?}", found.len());
         let missing: Vec<&String> = used.iter().filter(|n| numbered(n).is_none()).collect();
-        assert!(missing.is_empty(), "used, but not in docs/reference/properties.md or docs/reference/hazards.md: {missing:?}");
+        assert!(
+            missing.is_empty(),
+            "used, but not in docs/reference/properties.md or docs/reference/hazards.md: {missing:?}"
+        );
     }
 
     fn is_judged_if_named(code: &str) -> bool {

@@ -2,7 +2,6 @@
 
 use std::fmt::Display;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::process::ExitCode;
 
 use clap::Args;
 use slotproof::report::browse::Browser;
@@ -11,6 +10,7 @@ use slotproof_model::check::world::World;
 use tiny_http::{Header, Response, Server};
 
 use super::check::text_of;
+use super::exit::Exit;
 use super::out;
 
 /// Walk through the states of a world in a browser. Each page shows a state, the steps that led to
@@ -32,12 +32,12 @@ pub(crate) struct Explore {
     stateright: bool,
 }
 
-pub(crate) fn run(args: &Explore) -> ExitCode {
+pub(crate) fn run(args: &Explore) -> Exit {
     match serve(args) {
-        Ok(()) => ExitCode::SUCCESS,
+        Ok(()) => Exit::Success,
         Err(e) => {
             out::mistake(e);
-            ExitCode::from(2)
+            Exit::Mistake
         }
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use slotproof::report::check::{Checked, Run, property_in_words};
+use slotproof::report::check::{Checked, Run, violation_in_words};
 use slotproof::report::picture::diagram;
 use slotproof_model::check::scenario::ScenarioError;
 use slotproof_model::check::world::Story;
@@ -83,7 +83,7 @@ impl RunFiles {
                 .map_err(|e| ScenarioError(format!("{}: {e}", path.display())))?;
             let shown = match story.property.as_str() {
                 "" => story.complaint.clone(),
-                property => format!("a run that violates \"{}\"", property_in_words(property)),
+                property => violation_in_words(property),
             };
             out::aside(format_args!("{} shows: {shown}", path.display()));
         }
@@ -109,7 +109,7 @@ impl RunFiles {
             out::aside(format_args!(
                 "{} has the run of: {}",
                 path.display(),
-                property_in_words(&result.name)
+                violation_in_words(&result.name)
             ));
         }
         Ok(())

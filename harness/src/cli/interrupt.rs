@@ -10,10 +10,8 @@ use std::thread;
 use tokio::runtime::Builder;
 use tokio::signal::unix::{SignalKind, signal};
 
+use super::exit::Exit;
 use super::out;
-
-/// The exit status of a program that SIGINT has ended, as shells report it.
-const INTERRUPTED: i32 = 130;
 
 /// Returns a flag that becomes true at the first SIGINT. The second SIGINT ends the process.
 ///
@@ -33,7 +31,7 @@ pub(crate) fn flag() -> io::Result<Arc<AtomicBool>> {
             asked.store(true, Ordering::Relaxed);
             out::aside("the search ends; a second Ctrl-C ends it at once");
             interrupts.recv().await;
-            exit(INTERRUPTED);
+            exit(Exit::Interrupted as i32);
         });
     });
     Ok(flag)

@@ -6,7 +6,7 @@ mod markdown;
 use std::fmt::Write;
 use std::path::Path;
 
-use slotproof::report::check::{Property, Run, Status, property_in_words};
+use slotproof::report::check::{Property, Run, Status, violation_in_words};
 use slotproof::report::picture::escaped;
 use slotproof_model::Rules;
 use slotproof_model::check::scenario::{Evidence, Scenario, ScenarioError};
@@ -187,7 +187,7 @@ fn replayed(all: &[Shown]) -> String {
             let start = format!(
                 "<tr><td><a href=\"{page}\">{world}</a></td><td>{rules}</td>\
                  <td><a href=\"{page}#{property}\">{}</a></td>",
-                escaped(&property_in_words(property))
+                escaped(&violation_in_words(property))
             );
             let replays = replays(&run.scenario, p);
             if replays.is_empty() {
@@ -205,7 +205,7 @@ fn replayed(all: &[Shown]) -> String {
             }
         }
     }
-    let columns = ["world", "rules", "property", "server", "result", "what it means"].map(String::from);
+    let columns = ["world", "rules", "violation", "server", "result", "what it means"].map(String::from);
     let about = "<p><a href=\"index.html\">All worlds</a></p>\n\
                  <p>Counterexamples were repeated between real nodes, message by message. \
                  The result says whether the nodes did what the checker says.</p>\n";
@@ -224,7 +224,7 @@ fn replays(scenario: &Scenario, p: &Property) -> Vec<Replay> {
 fn violations(run: &Run) -> Vec<String> {
     let in_words = |name: &str| match run.checked.questions.iter().any(|question| question.name == name) {
         true => format!("the forbidden state \"{name}\" happens"),
-        false => property_in_words(name),
+        false => violation_in_words(name),
     };
     run.checked.violated().map(|name| escaped(&in_words(name))).collect()
 }
@@ -244,7 +244,7 @@ fn violated_by(run: &Run) -> String {
 /// Returns what is violated and on which evidence, as the first paragraph of a world's page.
 fn verdict(run: &Run) -> String {
     format!(
-        "<p class=\"verdict\"><b>Violated: {}.</b><br>{} states under the rules {}: {}. The result is {}. \
+        "<p class=\"verdict\"><b>What goes wrong: {}.</b><br>{} states under the rules {}: {}. The result is {}. \
          <a href=\"#checked\">What was checked</a></p>\n",
         violated_by(run).replace("<br>", " "),
         run.findings.states,
@@ -261,7 +261,7 @@ fn overview(run: &Run) -> String {
     for (word, properties) in run.groups() {
         for property in properties {
             let surprise = if property.is_expected { "" } else { ", NOT EXPECTED" };
-            items += &item(word, &(property_in_words(&property.name) + surprise));
+            items += &item(word, &(Run::title(property) + surprise));
         }
     }
     items += "</ul>\n<ul>\n";
@@ -314,12 +314,12 @@ fn figure(run: &Run, name: &str, story: &Story) -> String {
 
 fn violated(run: &Run, p: &Property) -> String {
     let complaint = escaped(p.complaint.as_deref().unwrap_or_default());
-    let in_words = escaped(&property_in_words(&p.name));
+    let in_words = escaped(&violation_in_words(&p.name));
     let mut text = format!("<h2 id=\"{}\">Counterexample: {complaint}</h2>\n", escaped(&p.name));
     match (&p.story, &p.same_run_as) {
         (Some(story), _) => text.push_str(&figure(run, &p.name, story)),
         (None, Some(other)) => {
-            let _ = writeln!(text, "<p><a href=\"#{other}\">A run above</a> also violates: {in_words}.</p>");
+            let _ = writeln!(text, "<p><a href=\"#{other}\">A run above</a> also shows that {in_words}.</p>");
         }
         (None, None) => {}
     }
@@ -361,7 +361,7 @@ pub(super) mod tests {
         let page = world(&checked("abort-during-ask"));
         let (_, body) = page.split_once("</h1>\n").expect("a heading");
         let lines: Vec<&str> = body.lines().collect();
-        assert!(lines[0].contains(&format!("Violated: {}", property_in_words("S6"))), "{}", lines[0]);
+        assert!(lines[0].contains(&format!("What goes wrong: {}", violation_in_words("S6"))), "{}", lines[0]);
         assert_eq!(
             lines[1..3],
             ["<h2 id=\"S6\">Counterexample: k was written; a GET at A finds nil</h2>", "<figure>"]

@@ -3,7 +3,6 @@
 
 use std::io;
 use std::path::PathBuf;
-use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
@@ -19,22 +18,13 @@ use slotproof::report::check::limits;
 use super::changes::{Discarding, Fixing, Promotion, Rebalancing, Resharding, Role};
 use super::console::Terminal;
 use super::entry::{Files, Login, first_and_others};
+use super::exit::Exit;
 use super::next::{self, Planned, is_given};
 use super::out;
 use super::replace::Replacing;
 
 /// Time limit for one reply of a node.
 const PATIENCE: Duration = Duration::from_secs(5);
-
-const STATUSES: &str = "\
-Exit status:
-  0  safe: clients find every key that they have written
-  1  not safe: the answer says which of the risks you can remove
-  2  wrong arguments, the change is not possible, or a node does not answer
-  3  nothing was found, but a search was cut off, a node has refused a check, the theorem of the hand-over does not apply, or only saved views were read; after fix --yes: data may be missing";
-
-/// The exit status if not everything was explored.
-const NOT_FINISHED: u8 = 3;
 
 /// The options of `cluster fix`, each with what it does that a planned repair does not.
 const OF_FIX: [(&str, Option<&str>); 10] = [
@@ -59,7 +49,6 @@ const OF_FIX: [(&str, Option<&str>); 10] = [
 /// lists what they leave out. A hand-over between Slotproof nodes needs no search: the plan checks
 /// the assumptions of its theorem.
 #[derive(Args, Debug)]
-#[command(after_help = STATUSES)]
 pub(crate) struct Plan {
     /// A node of the cluster, host:port. For failover, the replica that is to replace its master. For
     /// replace, the node that leaves. It may also follow the command, as for `slotproof cluster`.
@@ -244,17 +233,17 @@ impl Plan {
     }
 }
 
-pub(crate) fn run(args: &Plan) -> ExitCode {
+pub(crate) fn run(args: &Plan) -> Exit {
     match work(args) {
         Ok(status) => status,
         Err(e) => {
             out::mistake(&e);
-            ExitCode::from(if is_doubt(&e) { NOT_FINISHED } else { 2 })
+            if is_doubt(&e) { Exit::InDoubt } else { Exit::Mistake }
         }
     }
 }
 
-fn work(args: &Plan) -> io::Result<ExitCode> {
+fn work(args: &Plan) -> io::Result<Exit> {
     let ((entry, node), (limits, terms)) = (args.nodes()?, args.limits()?);
     let (saved, access) = (args.saved(&entry)?, args.login.access(PATIENCE)?);
     if is_given("discard_last_copy") {
@@ -295,7 +284,7 @@ fn work(args: &Plan) -> io::Result<ExitCode> {
 }
 
 /// Prints a report, and returns the exit status for it.
-fn show(args: &Plan, planned: &Planned<'_>) -> io::Result<ExitCode> {
+fn show(args: &Plan, planned: &Planned<'_>) -> io::Result<Exit> {
     let report = planned.report;
     if let Some(dir) = &args.worlds {
         write_worlds(dir, &report.answer)?;
@@ -311,9 +300,9 @@ fn show(args: &Plan, planned: &Planned<'_>) -> io::Result<ExitCode> {
         out::line(format_args!("{}\n{}", report.summary(), planned.next()));
     }
     Ok(match (report.answer.safe, report.is_complete()) {
-        (false, _) => ExitCode::FAILURE,
-        (true, false) => ExitCode::from(NOT_FINISHED),
-        (true, true) => ExitCode::SUCCESS,
+        (false, _) => Exit::Failure,
+        (true, false) => Exit::InDoubt,
+        (true, true) => Exit::Success,
     })
 }
 
@@ -325,12 +314,12 @@ fn fix(
     access: &Access,
     limits: &Limits,
     yes: bool,
-) -> io::Result<ExitCode> {
+) -> io::Result<Exit> {
     let given = Vec::from_iter(OF_FIX.into_iter().filter(|(id, _)| is_given(id)));
     // The planned commands could do the opposite of such an option, so they are not sent then.
     if yes && given.is_empty() {
         carry_out_among(&mut Terminal::new()?, entry, others, access, limits, true)?;
-        return Ok(ExitCode::SUCCESS);
+        return Ok(Exit::Success);
     }
     let repair = plan_repair_among(entry, others, access, limits);
     let is_needed = !repair.as_ref().is_ok_and(Repair::is_healthy);
@@ -363,7 +352,7 @@ fn fix(
         out::line(&repair);
         last.iter().for_each(out::line);
     }
-    Ok(if repair.is_healthy() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    Ok(if repair.is_healthy() { Exit::Success } else { Exit::Failure })
 }
 
 fn write_worlds(dir: &std::path::Path, answer: &Answer) -> io::Result<()> {

@@ -2,13 +2,13 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
 
 use clap::{Args, ValueEnum};
 use slotproof::lab::solver::Solver;
 use slotproof_model::check::spec::{Part, RoleSearch};
 use slotproof_model::mutation::Mutation;
 
+use super::exit::Exit;
 use super::out;
 
 const NO_SOLVER: &str = "LEFT OUT: z3 was not found. Install it, or name another solver with --solver.";
@@ -52,12 +52,13 @@ fn fault(name: &str) -> Result<Mutation, &'static str> {
         .map_err(|_| "there is no such seeded fault: docs/reference/rules.md names them")
 }
 
-pub(crate) fn run(args: &Prove) -> ExitCode {
+pub(crate) fn run(args: &Prove) -> Exit {
     match args.write.as_deref().map_or_else(|| prove(args), |directory| write(directory).map(|()| true)) {
-        Ok(holds) => ExitCode::from(u8::from(!holds)),
+        Ok(true) => Exit::Success,
+        Ok(false) => Exit::Failure,
         Err(e) => {
             out::mistake(e);
-            ExitCode::from(2)
+            Exit::Mistake
         }
     }
 }

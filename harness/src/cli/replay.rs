@@ -3,7 +3,6 @@
 mod many;
 
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
 
 use clap::{ArgGroup, Args};
 use slotproof::input::read_text;
@@ -14,24 +13,18 @@ use slotproof::lab::replay::{
 };
 use slotproof_model::check::explore::Counterexample;
 use slotproof_model::check::limits::{MAX_COUNTEREXAMPLE_BYTES, MAX_WORLD_BYTES};
-use slotproof_model::check::meanings::{property_as_subject, property_in_words};
+use slotproof_model::check::meanings::{property_as_subject, violation_in_words};
 use slotproof_model::check::retrace::{Told, follow, read};
 use slotproof_model::check::world::World;
 
+use super::exit::Exit;
 use super::out;
-
-const STATUSES: &str = "\
-Exit status:
-  0  the model, and the real nodes if they were asked, do what the file says
-  1  they do not
-  2  wrong arguments, or a mistake in a file";
 
 /// The value of `--server` that stands for the nodes of this tool.
 const OWN: &str = "slotproof";
 
 /// Repeat a counterexample step by step: in the model, and with --live also with real nodes.
 #[derive(Args, Debug)]
-#[command(after_help = STATUSES)]
 #[command(group = ArgGroup::new("found").args(["worlds", "walks"]).multiple(true).conflicts_with_all(["all", "world"]))]
 #[command(group = ArgGroup::new("many").args(["all", "worlds", "walks"]).multiple(true))]
 pub(crate) struct Replay {
@@ -102,18 +95,18 @@ pub(crate) struct Replay {
     page: Option<PathBuf>,
 }
 
-pub(crate) fn run(args: &Replay) -> ExitCode {
+pub(crate) fn run(args: &Replay) -> Exit {
     let result = match (&args.all, &args.file) {
         (Some(directory), _) => all(args, directory),
         (None, Some(file)) => one(args, file),
         (None, None) => setups(args).and_then(|servers| many::run(args, servers)),
     };
     match result {
-        Ok(true) => ExitCode::SUCCESS,
-        Ok(false) => ExitCode::FAILURE,
+        Ok(true) => Exit::Success,
+        Ok(false) => Exit::Failure,
         Err(e) => {
             out::mistake(e);
-            ExitCode::from(2)
+            Exit::Mistake
         }
     }
 }
@@ -228,7 +221,7 @@ fn all(args: &Replay, directory: &Path) -> Result<bool, Failure> {
         out::aside(format_args!(
             "{}, {}: {}",
             row.world,
-            property_in_words(&row.property),
+            violation_in_words(&row.property),
             verdicts.join(" ")
         ));
     })?;

@@ -3,11 +3,11 @@
 
 use std::io;
 use std::path::PathBuf;
-use std::process::ExitCode;
 
 use clap::{Args, Command};
 use clap_complete::Shell;
 
+use super::exit::Exit;
 use super::out;
 
 /// Print the completion script for a shell.
@@ -24,20 +24,20 @@ pub(crate) struct Man {
     dir: PathBuf,
 }
 
-pub(crate) fn completions(args: &Completions, mut tool: Command) -> ExitCode {
+pub(crate) fn completions(args: &Completions, mut tool: Command) -> Exit {
     let mut script = Vec::new();
     clap_complete::generate(args.shell, &mut tool, "slotproof", &mut script);
     out::line(String::from_utf8_lossy(&script).trim_end());
-    ExitCode::SUCCESS
+    Exit::Success
 }
 
-pub(crate) fn man(args: &Man, tool: Command) -> ExitCode {
+pub(crate) fn man(args: &Man, tool: Command) -> Exit {
     let written = std::fs::create_dir_all(&args.dir).and_then(|()| clap_mangen::generate_to(tool, &args.dir));
     match written {
-        Ok(()) => ExitCode::SUCCESS,
+        Ok(()) => Exit::Success,
         Err(e) => {
             out::mistake(io::Error::new(e.kind(), format!("{}: {e}", args.dir.display())));
-            ExitCode::FAILURE
+            Exit::Failure
         }
     }
 }

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::path::PathBuf;
-use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{ArgGroup, Args};
@@ -19,13 +18,8 @@ use slotproof_model::{Epoch, NodeId, Rules, Saved, SavedNode, Slot, SlotSet};
 
 use super::check::text_of;
 use super::entry::Login;
+use super::exit::Exit;
 use super::out;
-
-const STATUSES: &str = "\
-Exit status:
-  0  no property was violated, except those that the world expects to be
-  1  a property was violated
-  2  wrong arguments, a limit was reached, or a cluster does not answer";
 
 /// The greatest number of real nodes that `--real` starts.
 const MAX_REAL_NODES: usize = 200;
@@ -37,7 +31,7 @@ type Outcome<T> = Result<T, Box<dyn Error>>;
 /// The cluster is a world, a size (--nodes), or a copy of the state of a live cluster (--live), which
 /// is only read. Equal arguments give equal runs.
 #[derive(Args, Debug)]
-#[command(after_help = STATUSES, group = ArgGroup::new("subject").required(true).args(["world", "nodes", "live"]))]
+#[command(group = ArgGroup::new("subject").required(true).args(["world", "nodes", "live"]))]
 pub(crate) struct Simulate {
     /// The name of a built-in world, or a world file.
     world: Option<String>,
@@ -79,20 +73,20 @@ pub(crate) struct Simulate {
     /// The seed of the first run. Each further run has the next number.
     #[arg(long, value_name = "N", default_value_t = Settings::default().seed)]
     seed: u64,
-    /// cluster-node-timeout, in milliseconds. The default is that of the live node, or 15000.
-    #[arg(long, value_name = "MS")]
+    /// cluster-node-timeout. A bare number is in milliseconds. The default is that of the live node, or 15s.
+    #[arg(long, value_name = "DURATION", value_parser = super::times::millis(0..=u64::MAX))]
     node_timeout: Option<u64>,
-    /// The least time of a packet within a zone, in milliseconds. The default is 0.2.
-    #[arg(long, value_name = "MS", value_parser = scaled::<1_000>)]
+    /// The least time of a packet within a zone, 0.2ms by default. A bare number is in milliseconds.
+    #[arg(long, value_name = "DURATION", value_parser = micros)]
     delay: Option<u64>,
-    /// The least time of a packet between zones, in milliseconds. The default is 1.
-    #[arg(long, value_name = "MS", value_parser = scaled::<1_000>)]
+    /// The least time of a packet between zones, 1ms by default. A bare number is in milliseconds.
+    #[arg(long, value_name = "DURATION", value_parser = micros)]
     zone_delay: Option<u64>,
     /// The percentage of packets that are lost, and that TCP has to send again. The default is 0.
     #[arg(long, value_name = "PERCENT", value_parser = scaled::<10_000>)]
     loss: Option<u64>,
-    /// The time of an fsync of nodes.conf, in milliseconds. The default is 2.
-    #[arg(long, value_name = "MS", value_parser = scaled::<1_000>)]
+    /// The time of an fsync of nodes.conf, 2ms by default. A bare number is in milliseconds.
+    #[arg(long, value_name = "DURATION", value_parser = micros)]
     fsync: Option<u64>,
     /// The number of clients. Each writes a key of its own.
     #[arg(long, value_name = "N", default_value_t = Settings::default().clients, conflicts_with = "world")]
@@ -125,15 +119,15 @@ pub(crate) struct Simulate {
     svg: Option<PathBuf>,
 }
 
-pub(crate) fn run(args: &Simulate) -> ExitCode {
+pub(crate) fn run(args: &Simulate) -> Exit {
     let outcome = report(args);
     out::passed();
     match outcome.and_then(|report| show(args, &report).map(|()| report.is_as_expected())) {
-        Ok(true) => ExitCode::SUCCESS,
-        Ok(false) => ExitCode::FAILURE,
+        Ok(true) => Exit::Success,
+        Ok(false) => Exit::Failure,
         Err(e) => {
             out::mistake(e);
-            ExitCode::from(2)
+            Exit::Mistake
         }
     }
 }
@@ -332,6 +326,15 @@ fn experiment(name: &str) -> Result<Experiment, String> {
     let names: Vec<&str> = Experiment::ALL.iter().map(|it| it.name()).collect();
     let found = Experiment::ALL.iter().find(|it| it.name() == name);
     found.copied().ok_or_else(|| format!("the experiments are {}", names.join(", ")))
+}
+
+/// Reads a time such as `0.2ms` or `1s`, and returns microseconds. A bare number is in milliseconds.
+fn micros(text: &str) -> Result<u64, String> {
+    let time = match text.strip_suffix('s') {
+        Some(seconds) if !seconds.ends_with('m') => scaled::<1_000_000>(seconds),
+        _ => scaled::<1_000>(text.strip_suffix("ms").unwrap_or(text)),
+    };
+    time.map_err(|_| "a time like 0.5ms or 1s is expected".into())
 }
 
 /// Reads a number with decimals, and returns it in a unit that is `FACTOR` times smaller.

@@ -2,14 +2,14 @@
 //! the change does.
 
 use std::collections::BTreeMap;
-use std::process::ExitCode;
 use std::sync::atomic::Ordering;
 
 use slotproof::report::check::limits::Limits;
 use slotproof_model::check::compare::{Compared, Comparison};
 use slotproof_model::check::scenario::{Scenario, ScenarioError};
 
-use super::check::{Check, NOT_FINISHED, explore_quietly, for_other_rules};
+use super::check::{Check, explore_quietly, for_other_rules};
+use super::exit::Exit;
 use super::out;
 
 /// Reads `NAME=true` or `NAME=false`.
@@ -18,7 +18,7 @@ pub(super) fn switch(text: &str) -> Result<(String, bool), String> {
     read.ok_or_else(|| "it reads NAME=true or NAME=false".into())
 }
 
-pub(super) fn run(args: &Check, scenarios: &[Scenario], limits: &Limits) -> Result<ExitCode, ScenarioError> {
+pub(super) fn run(args: &Check, scenarios: &[Scenario], limits: &Limits) -> Result<Exit, ScenarioError> {
     let (pairs, mut all) = (changed(args, scenarios)?, Comparison::default());
     for (old, new) in &pairs {
         if limits.interrupted.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed)) {
@@ -44,9 +44,9 @@ pub(super) fn run(args: &Check, scenarios: &[Scenario], limits: &Limits) -> Resu
         out::line(&all);
     }
     Ok(match () {
-        () if all.may_be_worse() => ExitCode::FAILURE,
-        () if all.breaks_nothing() && all.worlds.len() == pairs.len() => ExitCode::SUCCESS,
-        () => ExitCode::from(NOT_FINISHED),
+        () if all.may_be_worse() => Exit::Failure,
+        () if all.breaks_nothing() && all.worlds.len() == pairs.len() => Exit::Success,
+        () => Exit::InDoubt,
     })
 }
 

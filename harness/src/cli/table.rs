@@ -1,7 +1,6 @@
 //! `slotproof check --compare` and `--sweep`: explores a world under several sets of rules or with
 //! several values of a key, and prints a table.
 
-use std::process::ExitCode;
 use std::sync::atomic::Ordering;
 
 use serde::Serialize;
@@ -10,7 +9,8 @@ use slotproof::report::check::{Run, Status};
 use slotproof_model::check::scenario::{Scenario, ScenarioError};
 use slotproof_model::check::world::Judged;
 
-use super::check::{Check, HOW_TO_COUNT_LAG, NOT_FINISHED, explore_quietly, text_of};
+use super::check::{Check, HOW_TO_COUNT_LAG, explore_quietly, text_of};
+use super::exit::Exit;
 use super::pages::Shown;
 use super::{out, pages};
 
@@ -68,7 +68,7 @@ struct Column {
 }
 
 /// Explores each world once for each column, and prints a table for each.
-pub(crate) fn run(args: &Check, names: &[String], limits: &Limits) -> Result<ExitCode, ScenarioError> {
+pub(crate) fn run(args: &Check, names: &[String], limits: &Limits) -> Result<Exit, ScenarioError> {
     let (mut is_bounded, mut is_finished) = (false, true);
     let mut reported = Vec::new();
     for name in names {
@@ -103,9 +103,9 @@ pub(crate) fn run(args: &Check, names: &[String], limits: &Limits) -> Result<Exi
         pages::report(directory, &reported)?;
     }
     Ok(match (is_bounded, is_finished) {
-        (true, _) => ExitCode::FAILURE,
-        (false, false) => ExitCode::from(NOT_FINISHED),
-        (false, true) => ExitCode::SUCCESS,
+        (true, _) => Exit::Failure,
+        (false, false) => Exit::InDoubt,
+        (false, true) => Exit::Success,
     })
 }
 

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
@@ -11,7 +10,12 @@ use slotproof::lab::cluster::Cluster;
 use slotproof::lab::conform::{Coverage, conform};
 use slotproof::lab::torture::{AnyFault, Outcome, Plan, Report, commands, movers, run_among};
 
-use super::out;
+use super::exit::Exit;
+use super::{out, times};
+
+/// The help of `torture commands --time-limit`.
+const TIME_LIMIT: &str = "A run fails if the program has not ended this long after a fault, or after four times as \
+    long in all. A bare number is in seconds";
 
 /// Inject faults into a real cluster while clients write, and check that no data is lost. Nodes are
 /// killed, paused, flooded with clients and promoted, the network is partitioned, and disks and
@@ -30,8 +34,8 @@ pub(crate) struct Torture {
     /// Seed of the random choice of faults and their times.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// The node timeout of the cluster, in milliseconds.
-    #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u64).range(200..=60_000))]
+    /// The node timeout of the cluster, for example 2s. A bare number is in milliseconds.
+    #[arg(long, value_name = "DURATION", default_value_t = 1000, value_parser = times::millis(200..=60_000))]
     node_timeout: u64,
     /// Only these faults happen, with commas between them.
     #[arg(long, value_delimiter = ',')]
@@ -57,10 +61,12 @@ enum Command {
     /// the keys are there. It tests this tool, the server's own program, or a program of yours.
     ///
     /// Each run starts its own servers on the loopback address. No existing cluster is touched.
-    #[command(after_help = super::torture_commands::STATUSES)]
+    #[command(mut_arg("node_timeout", |it| times::node_timeout(it, 500..=60_000)))]
+    #[command(mut_arg("time_limit", |it| it.value_parser(times::seconds(1..=86_400)).value_name("DURATION").help(TIME_LIMIT)))]
     Commands(commands::Options),
     /// Move slots of Valkey or Redis with this tool and with the server's own program, under the same
     /// faults, and print a table of what each has lost.
+    #[command(mut_arg("node_timeout", |it| times::node_timeout(it, 200..=60_000)))]
     Movers {
         #[command(flatten)]
         options: movers::Options,
@@ -70,7 +76,7 @@ enum Command {
     },
 }
 
-pub(crate) fn run(args: &Torture) -> ExitCode {
+pub(crate) fn run(args: &Torture) -> Exit {
     match &args.command {
         Some(Command::Commands(options)) => return super::torture_commands::run(options),
         Some(Command::Movers { options, keep }) => {
@@ -79,11 +85,11 @@ pub(crate) fn run(args: &Torture) -> ExitCode {
         None => {}
     }
     match all(args) {
-        Ok(true) => ExitCode::SUCCESS,
-        Ok(false) => ExitCode::FAILURE,
+        Ok(true) => Exit::Success,
+        Ok(false) => Exit::Failure,
         Err(e) => {
             out::mistake(format_args!("{e} (seed {})", args.seed));
-            ExitCode::FAILURE
+            Exit::Failure
         }
     }
 }

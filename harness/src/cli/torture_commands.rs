@@ -1,30 +1,23 @@
 //! `slotproof torture commands`: runs the sweep, and prints its report.
 
-use std::process::ExitCode;
-
 use slotproof::lab::torture::commands::{self, Options};
 
+use super::exit::Exit;
 use super::out;
 
-pub(super) const STATUSES: &str = "\
-Exit status:
-  0  no run has failed
-  1  a run has failed
-  2  wrong arguments, or a server does not start
-  3  no run has failed, but one has no result, or no fault has struck";
-
-pub(super) fn run(options: &Options) -> ExitCode {
+pub(super) fn run(options: &Options) -> Exit {
     let tell = |line: &str, stays: bool| if stays { out::aside(line) } else { out::passing(line) };
     let report = std::env::current_exe().and_then(|own| commands::run(&own, options, &tell));
     out::passed();
     match report {
         Ok(report) => {
             out::line(&report);
-            ExitCode::from(report.status())
+            let known = [Exit::Success, Exit::InDoubt];
+            known.into_iter().find(|exit| *exit as u8 == report.status()).unwrap_or(Exit::Failure)
         }
         Err(e) => {
             out::mistake(e);
-            ExitCode::from(2)
+            Exit::Mistake
         }
     }
 }

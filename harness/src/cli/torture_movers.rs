@@ -2,22 +2,22 @@
 
 use std::io;
 use std::path::Path;
-use std::process::ExitCode;
 
 use slotproof::lab::cluster::Cluster;
 use slotproof::lab::torture::movers::{self, MOVER_LOG, Options, Outcome};
 
+use super::exit::Exit;
 use super::out;
 use super::torture::keep;
 
 /// A loss is a result. Only a round without a result makes the command fail.
-pub(super) fn run(options: &Options, kept: Option<&Path>) -> ExitCode {
+pub(super) fn run(options: &Options, kept: Option<&Path>) -> Exit {
     match all(options, kept) {
-        Ok(true) => return ExitCode::SUCCESS,
+        Ok(true) => return Exit::Success,
         Ok(false) => out::mistake("some rounds have no result, and the table leaves them out"),
         Err(e) => out::mistake(e),
     }
-    ExitCode::FAILURE
+    Exit::Failure
 }
 
 fn all(options: &Options, kept: Option<&Path>) -> io::Result<bool> {

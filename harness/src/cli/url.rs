@@ -53,7 +53,7 @@ pub(super) fn take_urls(arguments: &mut [OsString]) -> Result<FromUrls, String> 
 }
 
 /// Returns the rest of a URL, and whether its scheme has TLS.
-fn after_scheme(text: &str) -> Option<(&str, bool)> {
+pub(super) fn after_scheme(text: &str) -> Option<(&str, bool)> {
     SCHEMES.iter().find_map(|(scheme, tls)| {
         let (start, rest) = text.split_at_checked(scheme.len())?;
         start.eq_ignore_ascii_case(scheme).then_some((rest, *tls))

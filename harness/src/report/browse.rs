@@ -11,7 +11,7 @@ use slotproof_model::check::scenario::{Scenario, ScenarioError};
 use slotproof_model::check::world::{Change, Event, Sequence, Story, World, WorldState};
 use stateright::Model;
 
-use crate::report::check::property_in_words;
+use crate::report::check::violation_in_words;
 use crate::report::picture::{diagram, escaped};
 
 /// How many states are searched for violations before the first page is shown.
@@ -120,8 +120,8 @@ impl Browser {
         }
         for (property, address) in &self.violated {
             let is_forbidden = self.world.questions().iter().any(|question| question.name == *property);
-            let verdict = if is_forbidden { "happens" } else { "violated" };
-            let property = escaped(&property_in_words(property));
+            let verdict = if is_forbidden { "happens" } else { "violation" };
+            let property = escaped(&violation_in_words(property));
             let steps = address.matches('.').count();
             let _ = write!(
                 body,
@@ -184,9 +184,8 @@ impl Browser {
                 } else {
                     ""
                 };
-                let property = escaped(&property_in_words(property));
-                let _ =
-                    writeln!(body, "<p>Not true here: <b>{property}</b>: {}{note}</p>", escaped(&complaint));
+                let property = escaped(&violation_in_words(property));
+                let _ = writeln!(body, "<p>Wrong here: <b>{property}</b>: {}{note}</p>", escaped(&complaint));
             }
         }
     }
@@ -241,7 +240,7 @@ mod tests {
         );
         let page = browser.page(violated).expect("it is there");
         assert!(
-            page.contains(&format!("<title>Violated property: {}<", property_in_words("S6")))
+            page.contains(&format!("<title>Violation: {}<", violation_in_words("S6")))
                 && page.contains("class=\"mark\""),
             "{page}"
         );

@@ -17,7 +17,7 @@ pub use disk::OnDisk;
 use limits::Limits;
 pub use run::{Method, Run, Status};
 #[doc(hidden)]
-pub use slotproof_model::check::meanings::{property_as_subject, property_in_words};
+pub use slotproof_model::check::meanings::{property_as_subject, property_in_words, violation_in_words};
 pub use watch::News;
 
 /// The result of exploring a scenario, in the words of its JSON. [`Run`] also tells a sample from a search

@@ -1,7 +1,7 @@
 //! What the documents say about a world: the hazards and findings that it shows, where they come
 //! from, what mends them, and what real servers did.
 
-use slotproof_model::check::meanings::{failure_in_words, property_in_words};
+use slotproof_model::check::meanings::{self, failure_in_words, property_in_words, violation_in_words};
 use slotproof_model::check::scenario::BUILT_IN;
 
 use super::{Entry, FINDINGS, HAZARDS, entries, row, sections};
@@ -132,6 +132,11 @@ pub(crate) fn replays(world: &str, property: &str, steps: usize) -> Vec<Replay> 
     cells.into_iter().map(replay).collect()
 }
 
+/// Names the violation of a property, or says that the forbidden state with this name happens.
+pub(super) fn what_goes_wrong(name: &str) -> String {
+    if meanings::meaning(name).is_some() { violation_in_words(name) } else { failure_in_words(name) }
+}
+
 /// Describes what a world violates under a set of rules. `cell` is from the table of worlds, such as
 /// `S6 6, S7 7 (cut off)`.
 pub(super) fn violations_under(rules: &str, cell: &str) -> String {
@@ -150,7 +155,7 @@ pub(super) fn violations_under(rules: &str, cell: &str) -> String {
         let mut commas = rest.match_indices(", ").map(|(at, _)| at);
         let end = commas.find(|&at| rest[..at].ends_with(|c: char| c.is_ascii_digit())).unwrap_or(rest.len());
         let line = match rest[..end].rsplit_once(' ').filter(|(_, steps)| steps.parse::<usize>().is_ok()) {
-            Some((name, steps)) => format!("{} after step {steps}", failure_in_words(name)),
+            Some((name, steps)) => format!("{} after step {steps}", what_goes_wrong(name)),
             None => rest[..end].into(),
         };
         text += &format!("        {line}\n");
@@ -228,7 +233,7 @@ mod tests {
         let text = violations_under("redis_8", "S6 6, it stays, alone 2 (cut off)");
         let wanted = [
             "violations under redis_8 (cut off):",
-            "the property that clients find every key (S6) is violated after step 6",
+            "a client misses a written key (S6) after step 6",
             "the forbidden state \"it stays, alone\" happens after step 2",
         ];
         assert_eq!(Vec::from_iter(text.lines().map(str::trim)), wanted);

@@ -4,7 +4,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use slotproof::lab::replay::{Servers, Trial, Trials, replay_walks, replay_worlds};
 use slotproof_model::Rules;
-use slotproof_model::check::meanings::property_in_words;
+use slotproof_model::check::meanings::violation_in_words;
 use slotproof_model::check::scenario::{BUILT_IN, Scenario};
 
 use super::{Failure, Replay, write};
@@ -91,7 +91,7 @@ fn tell(trial: &Trial) {
     out::aside(format_args!(
         "{}, {}, {} steps: {verdict}{earlier}{kept}",
         trial.world,
-        property_in_words(&trial.title),
+        violation_in_words(&trial.title),
         trial.steps
     ));
 }

@@ -55,13 +55,15 @@ impl fmt::Display for Limit {
     }
 }
 
-/// Reads a time like `90s`, `5m` or `2h`.
+/// Reads a time like `500ms`, `90s`, `5m` or `2h`.
 ///
 /// # Errors
 /// A description of the expected form.
 pub fn duration(text: &str) -> Result<Duration, String> {
     let seconds = scaled(text, &[("s", 1), ("m", 60), ("h", 3_600)]);
-    seconds.map(Duration::from_secs).ok_or_else(|| "a number with s, m or h is expected, like 90s".into())
+    let time =
+        seconds.map(Duration::from_secs).or_else(|| scaled(text, &[("ms", 1)]).map(Duration::from_millis));
+    time.ok_or_else(|| "a number with ms, s, m or h is expected, like 90s".into())
 }
 
 /// Reads a number of bytes like `500M` or `2G`.
@@ -86,6 +88,7 @@ mod tests {
     fn durations_and_sizes_have_units() {
         assert_eq!(duration("90s"), Ok(Duration::from_secs(90)));
         assert_eq!(duration("5m"), Ok(Duration::from_secs(300)));
+        assert_eq!(duration("5ms"), Ok(Duration::from_millis(5)));
         assert_eq!(size("2G"), Ok(2 << 30));
         for wrong in ["", "s", "90", "-1s", "1.5m", "5 m", "99999999999999999999s", "9999999999999999999h"] {
             assert!(duration(wrong).is_err(), "{wrong:?}");

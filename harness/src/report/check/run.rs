@@ -199,6 +199,12 @@ impl Run {
         all.map(group).into_iter().filter(|(_, members)| !members.is_empty()).collect()
     }
 
+    /// Returns the name of a result: what goes wrong if its property is violated, and otherwise what it asks.
+    pub fn title(result: &Judged) -> String {
+        let is_violation = result.standing == Standing::Found && result.asks.is_none();
+        if is_violation { super::violation_in_words(&result.name) } else { result.title() }
+    }
+
     /// Returns the lines about reads and about what was hunted, not tried, assumed and excused, with labels.
     pub fn notes(&self) -> Vec<(&'static str, String)> {
         let Findings { untried, beyond_bounds, excused_writes, .. } = &self.findings;
@@ -209,7 +215,10 @@ impl Run {
         let hunted = self.hunted.iter().filter_map(|name| self.findings.result(name)).map(|it| {
             (
                 "HUNTED",
-                format!("a random walk has found the run for \"{}\", so a shorter one may exist", it.title()),
+                format!(
+                    "a random walk has found the run for \"{}\", so a shorter one may exist",
+                    Self::title(it)
+                ),
             )
         });
         hunted.chain(reads).chain(untried).chain(self.findings.conditions()).chain(excused).collect()

@@ -8,7 +8,7 @@ use slotproof_model::check::world::{Event, Interaction, Participant, SentAt, Seq
 use super::canvas::{Area, CHARACTER, Canvas, Delay, LINE, Layer, Route, width_of, wrapped};
 use super::content::{self, Notes};
 use super::legend::{self, Symbol};
-use crate::report::check::property_in_words;
+use crate::report::check::violation_in_words;
 
 const PADDING: usize = 10;
 /// The width of the column of step numbers.
@@ -54,7 +54,7 @@ pub(super) fn draw<'a>(title: &str, story: &'a Story, sequence: &'a Sequence) ->
 fn headline(story: &Story) -> String {
     match story.property.as_str() {
         "" => story.complaint.clone(),
-        property => format!("Violated property: {}", property_in_words(property)),
+        property => format!("Violation: {}", violation_in_words(property)),
     }
 }
 

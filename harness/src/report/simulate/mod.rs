@@ -5,7 +5,7 @@ mod plot;
 use std::fmt;
 
 use serde::Serialize;
-use slotproof_model::check::meanings::{meaning, property_in_words};
+use slotproof_model::check::meanings::{meaning, property_in_words, violation_in_words};
 use slotproof_model::check::simulate::{Figure, Parts, Settings, Setup, Study, Violated};
 
 /// An experiment with its results.
@@ -191,7 +191,7 @@ fn story(f: &mut fmt::Formatter<'_>, violated: &Violated, study: &Study) -> fmt:
     let remark = if violated.is_expected { ", as the world expects" } else { "" };
     let result = if meaning(property).is_some() { "VIOLATED" } else { "FORBIDDEN STATE" };
     let all = counted(study.runs as usize, "run");
-    writeln!(f, "\n  {result} in {runs} of {all}{remark}: {}", property_in_words(property))?;
+    writeln!(f, "\n  {result} in {runs} of {all}{remark}: {}", violation_in_words(property))?;
     writeln!(f, "  --experiment {} --seed {seed} --runs 1 repeats the first", study.experiment)?;
     writeln!(f, "  shrunk from {} to {}:", parts(story.found_with), parts(story.shrunk_to))?;
     story
