@@ -49,7 +49,8 @@ fn survivors() -> Vec<Scenario> {
     let remedies: String = hazards.split("\n## ").filter_map(|it| it.split("**Fixed by**").nth(1)).collect();
     let pages = files_below(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs").as_ref(), "md");
     let manual: String = pages.iter().map(|page| std::fs::read_to_string(page).expect("a page")).collect();
-    let praised = Vec::from_iter(manual.split("[survives]").skip(1));
+    let targets = manual.split("[survives](").skip(1).filter_map(|rest| rest.split(')').next());
+    let praised = Vec::from_iter(targets.filter_map(|target| Some(target.split_once("worlds.md#")?.1)));
     let survives = |s: &Scenario| {
         let link = format!("(worlds.md#{})", s.name);
         let has_number = s.about.as_bytes().windows(2).any(|it| it[0] == b'H' && it[1].is_ascii_digit());
@@ -57,7 +58,7 @@ fn survivors() -> Vec<Scenario> {
             || s.never.iter().any(|it| it.expect.0 == Expect::Violated)
             || s.rules != "hardened" && !s.reach.is_empty();
         remedies.contains(&link)
-            || praised.iter().any(|rest| rest.starts_with(&link))
+            || praised.contains(&s.name.as_str())
             || s.name.starts_with("handover-twin")
             || (has_number || hazards.contains(&format!("`{}`", s.name))) && !shows_it
     };
