@@ -142,6 +142,7 @@ mod seeded;
 
 #[cfg(feature = "check")]
 pub mod check;
+mod compact;
 mod config;
 mod effect;
 mod input;

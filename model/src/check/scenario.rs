@@ -515,7 +515,9 @@ impl Scenario {
         };
         let mut scenario: Self = match own.get("like") {
             None => file.to()?,
-            Some(_) => Self::whole(own, 0).and_then(|t| t.try_into().map_err(wrong)).map_err(located)?,
+            Some(_) => {
+                Self::whole(own, 0).and_then(|t| file::from_table(&t).map_err(wrong)).map_err(located)?
+            }
         };
         file.complete(&mut scenario);
         scenario.validate().map_err(located)?;

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 
 use super::LastCopy;
 use super::sighting::{Sighting, Sightings, is_ahead_of_master, last_copy, leader, shard};
+use crate::compact::Gather;
 use crate::{NodeId, SLOTS, SlotSet};
 
 /// A part of the state that a command is to make.
@@ -141,7 +142,7 @@ impl Change<'_> {
             Goal::Left(node) => self.has_left(*node),
             Goal::InOrder => {
                 let owned = Vec::from_iter(masters().flat_map(|(_, it)| it.slots.iter()));
-                [owned.len(), BTreeSet::from_iter(&owned).len()] == [usize::from(SLOTS); 2]
+                [owned.len(), owned.iter().into_set().len()] == [usize::from(SLOTS); 2]
                     && masters().all(|(_, it)| it.open.is_empty())
             }
         }

@@ -4,9 +4,9 @@
 //! show its slots, and only its replication history shows which copy of a shard is the newest.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 
 use super::sighting::Sighting;
+use crate::compact::Gather;
 use crate::{NodeId, SLOTS, Slot, SlotSet};
 
 /// A shorter range without keys is never taken for a missing shard, because similar names of keys
@@ -73,7 +73,7 @@ pub fn rebuild(
 ) -> Result<Rebuild, Obstacle> {
     // The newest copy of a shard comes first. An interrupted run has chosen those with an epoch.
     let rank = |it: &Holder| (it.epoch > 0, it.data.fork.as_ref().map(|fork| fork.1), it.data.holding.keys);
-    let ranked = BTreeMap::from_iter(lone.iter().enumerate().map(|(n, it)| ((Reverse(rank(it)), n), it)));
+    let ranked = lone.iter().enumerate().map(|(n, it)| ((Reverse(rank(it)), n), it)).into_map();
     let (mut chosen, mut duplicates): (Vec<&Holder>, _) = (Vec::new(), Vec::new());
     for node in ranked.into_values() {
         let shared = |other: &Holder| overlap(&node.data.slots, &other.data.slots);
@@ -175,7 +175,7 @@ fn free_slots(owners: &[&Holder]) -> SlotSet {
 fn share_gaps(masters: &[&Holder], free: &SlotSet) -> Vec<(NodeId, SlotSet)> {
     let mut shares = Vec::from_iter(masters.iter().map(|it| (it.id, it.data.slots.clone())));
     let owners = masters.iter().enumerate().flat_map(|(n, it)| it.data.slots.iter().map(move |s| (s, n)));
-    let owners = BTreeMap::from_iter(owners);
+    let owners = owners.into_map();
     for slot in free.iter() {
         let neighbours = owners.range(..slot).next_back().into_iter().chain(owners.range(slot..).next());
         if let Some((_, n)) = neighbours.min_by_key(|(other, _)| other.index().abs_diff(slot.index())) {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{Holding, LastCopy};
+use crate::compact::Gather;
 use crate::{NodeId, SLOTS, SlotSet};
 
 /// The default `repl-timeout`. A replica may take this long to notice that its master has crashed.
@@ -117,7 +118,7 @@ pub fn last_copy(replica: NodeId, nodes: &Sightings) -> Option<LastCopy> {
         holding.is_linked |= master.is_some_and(|master| master.continues(node));
         Some((id, holding))
     };
-    let (_, sign) = LastCopy::lost_with(replica, &chain(replica, nodes).filter_map(holding).collect())?;
+    let (_, sign) = LastCopy::lost_with(replica, &chain(replica, nodes).filter_map(holding).into_map())?;
     nodes.get(&replica)?.may_have_keys().then_some(sign)
 }
 

@@ -16,6 +16,7 @@
 
 use core::fmt;
 
+use crate::compact::sort_by_key;
 use crate::rules::Rules;
 use crate::state::{NodeState, Saved, SavedNode};
 use crate::types::address::{Address, Flags};
@@ -151,7 +152,7 @@ impl NodeState {
 fn other_witnesses(me: NodeId, others: impl Iterator<Item = (NodeId, Flags)>, turn: usize) -> Vec<NodeId> {
     let unusable = Flags::NOADDR.with(Flags::HANDSHAKE);
     let mut others: Vec<_> = others.filter(|(id, flags)| *id != me && !flags.any(unusable)).collect();
-    others.sort_by_key(|(id, flags)| (flags.any(Flags::PFAIL.with(Flags::FAIL)), *id < me, *id));
+    sort_by_key(&mut others, |(id, flags)| (flags.any(Flags::PFAIL.with(Flags::FAIL)), *id < me, *id));
     let groups = others.chunks(OTHER_WITNESSES);
     let added = turn % groups.len().max(1);
     let chosen = groups.enumerate().filter(|(n, _)| *n == 0 || *n == added);

@@ -9,6 +9,7 @@ use super::admission::{Admission, Busy, Gap, Objection, Return, Witness};
 use super::name::Bus;
 use super::origin::{HeldData, Origin};
 use super::service::Wait;
+use crate::compact::Gather;
 use crate::rules::Rules;
 use crate::state::Saved;
 use crate::types::address::Address;
@@ -190,7 +191,7 @@ impl Inquiry {
             InquiryEvent::Round => {
                 self.earlier = self.peers.drain(..).filter(|peer| peer.gap().is_none()).collect();
                 let me = self.saved.nodes.iter().filter(|node| node.id == self.saved.me);
-                self.asked = me.map(|me| (me.address.ip.clone(), me.address.port)).collect();
+                self.asked = me.map(|me| (me.address.ip.clone(), me.address.port)).into_set();
                 self.waves = 0;
             }
             InquiryEvent::Contacts(all) => all.into_iter().for_each(|(at, contact)| self.note(at, contact)),

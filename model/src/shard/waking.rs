@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::compact::Gather;
 use crate::input::Delay;
 use crate::pace::{CRON_MS, Millis};
 use crate::rules::Rules;
@@ -63,7 +64,7 @@ impl Waking {
         let serves = core.myself().slot_count > 0 || !core.importing.is_empty();
         let replicas = core.peers().iter().filter(|peer| peer.master == Some(core.me()));
         (rules.woken_masters_wait && core.is_master() && serves).then(|| Self {
-            stale: core.peers().iter().map(|peer| (peer.id, unanswered(&peer.id))).collect(),
+            stale: core.peers().iter().map(|peer| (peer.id, unanswered(&peer.id))).into_map(),
             ..Self::with(core, BTreeSet::from([core.me()]), replicas.map(|peer| peer.id).collect())
         })
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::compact::Gather;
 use crate::config::Config;
 use crate::types::address::{Address, Flags};
 use crate::types::id::{Epoch, NodeId};
@@ -78,7 +79,7 @@ impl NodeState {
                 .iter()
                 .filter(|(s, _)| !self.migrating.contains_key(s))
                 .map(|(s, n)| (*s, *n))
-                .collect(),
+                .into_map(),
         }
     }
 

@@ -95,6 +95,7 @@ pub(crate) use renaming::{Renamed, Renaming};
 mod renaming {
     use std::collections::{BTreeMap, BTreeSet};
 
+    use crate::compact::Gather;
     use crate::state::{Election, ManualFailover, Peer, Rejoin, Report, Todo};
     use crate::types::address::Address;
     use crate::types::id::{Epoch, NodeId};
@@ -168,13 +169,13 @@ mod renaming {
 
     impl<T: Renamed + Ord> Renamed for BTreeSet<T> {
         fn renamed(&self, by: &dyn Renaming) -> Self {
-            self.iter().map(|value| value.renamed(by)).collect()
+            self.iter().map(|value| value.renamed(by)).into_set()
         }
     }
 
     impl<K: Renamed + Ord, V: Renamed> Renamed for BTreeMap<K, V> {
         fn renamed(&self, by: &dyn Renaming) -> Self {
-            self.iter().map(|(key, value)| (key.renamed(by), value.renamed(by))).collect()
+            self.iter().map(|(key, value)| (key.renamed(by), value.renamed(by))).into_map()
         }
     }
 

@@ -4,6 +4,7 @@
 use core::fmt::Write;
 use std::collections::BTreeMap;
 
+use crate::compact::Gather;
 use crate::types::address::Flags;
 use crate::types::id::{Epoch, NodeId};
 use crate::types::slot::{Slot, SlotSet};
@@ -103,7 +104,7 @@ pub(crate) fn write_slots(
 /// migrating.
 fn write_open((migrating, importing): OpenSlots<'_>, out: &mut impl Write) -> core::fmt::Result {
     let mut all: BTreeMap<Slot, (&str, &NodeId)> =
-        importing.iter().map(|(&slot, from)| (slot, ("-<-", from))).collect();
+        importing.iter().map(|(&slot, from)| (slot, ("-<-", from))).into_map();
     all.extend(migrating.iter().map(|(&slot, to)| (slot, ("->-", to))));
     for (slot, (arrow, node)) in all {
         write!(out, " [{slot}{arrow}{node}]")?;

@@ -7,6 +7,7 @@
 use core::fmt;
 use std::collections::BTreeMap;
 
+use crate::compact::Gather;
 use crate::state::{Saved, SavedNode};
 use crate::text::node_line::{NodeLine, Stamps};
 use crate::text::words::split_words;
@@ -294,7 +295,7 @@ impl Loader {
     fn finish(self) -> Result<Loaded, LoadError> {
         let me =
             self.me.ok_or_else(|| LoadError { line: None, problem: "no node has the flag myself".into() })?;
-        let beside = self.nodes.iter().map(|(&id, (_, beside))| (id, *beside)).collect();
+        let beside = self.nodes.iter().map(|(&id, (_, beside))| (id, *beside)).into_map();
         let saved = Saved {
             me,
             current_epoch: self.current_epoch,

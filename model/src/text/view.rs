@@ -7,6 +7,7 @@
 
 use core::fmt::Write;
 
+use crate::compact::sort_by_key;
 use crate::config::EndpointType;
 use crate::state::{NodeState, Peer};
 use crate::text::node_line::{NodeLine, Stamps};
@@ -201,7 +202,7 @@ impl<'a> View<'a> {
                 replicas: replicas.clone(),
             }));
         }
-        all.sort_by_key(|range| range.first);
+        sort_by_key(&mut all, |range| range.first);
         all
     }
 

@@ -9,6 +9,7 @@ use super::found::Place;
 use super::search::Search;
 use super::spread::CHUNK;
 use super::{Explorable, Pair, Path, PathStep, StepKind};
+use crate::compact::sort_by_key;
 
 fn not_repeated() -> io::Error {
     io::Error::other("the model does not repeat a step that the search has taken")
@@ -114,7 +115,7 @@ impl<M: Explorable> Search<'_, M> {
             self.fair_targets(from, &mut memory, &mut targets);
             // Of equally short cycles, one process shows that with the nearest states.
             if self.peers.is_none() {
-                targets.sort_by_key(|&to| self.store.find(to));
+                sort_by_key(&mut targets, |&to| self.store.find(to));
             }
             for &to in &targets {
                 reached_from.entry(to).or_insert_with(|| {

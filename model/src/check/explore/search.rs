@@ -24,6 +24,7 @@ use super::parents::Parents;
 use super::spread::{Origin, Peers};
 use super::store::{MAX_STATES, Store};
 use super::{Explorable, Explorer, Pair, Parts, Progress, Property};
+use crate::compact::Gather;
 
 /// The name of the bound that is reported when no further state may be stored.
 pub(super) const STATES: &str = "states";
@@ -316,7 +317,7 @@ impl<'a, M: Explorable> Search<'a, M> {
         let new = failures.filter(|(index, _)| before.get(*index).is_none_or(Option::is_none));
         let new =
             new.filter_map(|(index, found)| Some((self.properties[index].test.turn(), (*found)?, index)));
-        for (_, (place, action), index) in BTreeSet::from_iter(new) {
+        for (_, (place, action), index) in new.into_set() {
             let steps = place.level - 1 + usize::from(action.is_some());
             (self.explorer.on_violation)(self.properties[index].name(), steps);
         }

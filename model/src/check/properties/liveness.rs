@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::compact::Gather;
 use crate::types::id::{Epoch, NodeId};
 use crate::types::slot::Slot;
 
@@ -130,5 +131,5 @@ pub fn l7_forgotten_stays_out(c: &Cluster<'_>) -> Violation {
 fn epochs(c: &Cluster<'_>, n: &super::NodeView<'_>) -> BTreeMap<NodeId, Epoch> {
     let is_told = |p: &&crate::Peer| !p.in_handshake() && p.is_master() && !c.dead.contains(&p.id);
     let known = n.state.peers().iter().filter(is_told);
-    known.map(|p| (p.id, p.config_epoch)).collect()
+    known.map(|p| (p.id, p.config_epoch)).into_map()
 }

@@ -4,7 +4,7 @@
 use toml::Value;
 
 use super::epochs::EPOCH_ORDER;
-use super::file::File;
+use super::file::{File, from_table};
 use super::{Scenario, ScenarioError, nearest};
 use crate::check::{cards, language};
 
@@ -45,7 +45,7 @@ impl Scenario {
             }
             _ => drop(table.insert(last.into(), value_found)),
         }
-        let mut scenario: Self = whole.try_into().map_err(wrong)?;
+        let mut scenario: Self = from_table(&whole).map_err(wrong)?;
         file.complete(&mut scenario);
         scenario.check().map_err(|ScenarioError(why)| ScenarioError(format!("{key} = {value}: {why}")))?;
         Ok(scenario)
@@ -105,7 +105,9 @@ fn directives_with<'a>(
     let position = match with_key[..] {
         [] => {
             let names = Vec::from_iter(scenario.nodes.iter().map(|node| node.name.as_str()));
-            tables.push(toml::Table::from_iter([("nodes".to_owned(), names.into())]).into());
+            let mut table = toml::Table::new();
+            table.insert("nodes".to_owned(), names.into());
+            tables.push(table.into());
             tables.len() - 1
         }
         [only] => only,

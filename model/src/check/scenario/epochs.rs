@@ -2,6 +2,7 @@
 //! order can hide a loss that another one shows.
 
 use super::{NodeSpec, Scenario, ScenarioError};
+use crate::compact::sort_by_key;
 
 /// The key with which a sweep names an order, such as `B<A<C`. No file has it.
 pub(super) const EPOCH_ORDER: &str = "epoch_order";
@@ -77,7 +78,7 @@ impl Scenario {
 
     fn masters_by_epoch(&self) -> Vec<&str> {
         let mut masters = Vec::from_iter(self.first_masters());
-        masters.sort_by_key(|node| node.epoch);
+        sort_by_key(&mut masters, |node| node.epoch);
         masters.into_iter().map(|node| node.name.as_str()).collect()
     }
 

@@ -8,6 +8,7 @@ use toml::de::{DeTable, DeValue, Deserializer};
 use super::{Expect, Options, PROPERTIES, Scenario, ScenarioError};
 use crate::check::language::{self, VERSION};
 use crate::check::limits::{MAX_LIST_ENTRIES, MAX_TEXT_BYTES, MAX_WORLD_BYTES};
+use crate::compact::Gather;
 
 /// The switches of version 1 that no longer exist. Neither has ever changed a step of a world.
 const REMOVED_SWITCHES: [&str; 2] = ["meet_errors_say_tcp", "persist_first"];
@@ -90,7 +91,7 @@ impl<'a> File<'a> {
                 && scenario.can_be_judged(name, true).is_err()
         };
         let judged = scenario.expect.clone().into_iter().filter(|(name, expect)| !is_vacuous(name, expect));
-        scenario.expect = judged.collect();
+        scenario.expect = judged.into_map();
     }
 
     fn take_version(&mut self) -> Result<Option<u32>, ScenarioError> {
@@ -188,6 +189,12 @@ impl<'a> File<'a> {
         let breaks = self.text.bytes().take(place.span().start).filter(|&byte| byte == b'\n').count();
         ScenarioError(format!("line {}: {problem}", breaks + 1))
     }
+}
+
+/// Reads a table into a type. It goes through text, so that each type of a world is compiled for one
+/// deserializer and not for two.
+pub(super) fn from_table<T: DeserializeOwned>(table: &toml::Table) -> Result<T, toml::de::Error> {
+    T::deserialize(Deserializer::from(DeTable::parse(&table.to_string())?))
 }
 
 fn number(value: &DeValue<'_>) -> Option<u32> {

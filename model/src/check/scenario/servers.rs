@@ -1,9 +1,8 @@
 //! Where the rules of a world are not those of the real servers that they are named after.
 
-use std::collections::BTreeSet;
-
 use super::{Deviation, Scenario};
 use crate::Rules;
+use crate::compact::Gather;
 use crate::rules::{Product, Version};
 
 impl Scenario {
@@ -22,8 +21,7 @@ impl Scenario {
 
     /// Returns a sentence for each way in which real servers may not follow the rules of this world.
     pub(in crate::check) fn about_rules(&self) -> Vec<String> {
-        let names =
-            BTreeSet::from_iter(self.nodes.iter().map(|node| node.rules.as_ref().unwrap_or(&self.rules)));
+        let names = self.nodes.iter().map(|node| node.rules.as_ref().unwrap_or(&self.rules)).into_set();
         let has_server = self.releases().next().is_some();
         let met = Deviation::ALL.iter().filter(|it| has_server && (it.is_met)(self));
         let met = Vec::from_iter(met.map(|it| it.name)).join(", ");

@@ -5,6 +5,7 @@ use serde::ser::Error;
 use serde::{Serialize, Serializer};
 use toml::Table;
 
+use super::file::from_table;
 use super::{Scenario, ScenarioError};
 use crate::check::language::VERSION;
 
@@ -33,7 +34,7 @@ where
     let table = |value: &T| Table::try_from(value).map_err(S::Error::custom);
     let (mut own, usual) = (table(value)?, table(&T::default())?);
     own.retain(|key, value| usual.get(key) != Some(value));
-    if own.clone().try_into::<T>().as_ref() != Ok(value) {
+    if from_table::<T>(&own).as_ref() != Ok(value) {
         return Err(S::Error::custom("it has an option for which the language has no key"));
     }
     own.serialize(to)

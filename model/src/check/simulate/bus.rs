@@ -6,6 +6,7 @@ use super::node::{Contact, Life};
 use super::run::{Cargo, Event, Run, Step};
 use super::settings::{Micros, SECOND};
 use super::setup::Setup;
+use crate::compact::Gather;
 use crate::effect::To;
 use crate::input::{Input, Link, Receipt};
 use crate::message::{Body, Heartbeat, Message};
@@ -61,7 +62,7 @@ pub(super) struct Connections {
 impl Connections {
     pub(super) fn new(setup: &Setup) -> Self {
         let addresses = setup.members.iter().map(|member| &member.config.announce);
-        let listeners = addresses.enumerate().map(|(at, it)| ((it.ip.clone(), it.cport), at)).collect();
+        let listeners = addresses.enumerate().map(|(at, it)| ((it.ip.clone(), it.cport), at)).into_map();
         let all = Vec::with_capacity(setup.nodes() * setup.nodes());
         Self { all, free: Vec::new(), listeners, flying_bytes: 0 }
     }

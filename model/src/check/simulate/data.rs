@@ -11,6 +11,7 @@ use crate::check::environment::host::Keys;
 use crate::check::environment::methods::*;
 use crate::check::environment::replication;
 use crate::check::properties::{Copy, KeyView};
+use crate::compact::Gather;
 use crate::config::{Config, Keyspace};
 use crate::input::Input;
 use crate::protocol::own_slots::OwnSlots;
@@ -95,7 +96,7 @@ impl Data {
             let version = if copy == Copy::Latest { Self::FIRST_VERSION } else { 0 };
             Some((number, Value { slot: key.slot, version, is_foreign: copy == Copy::Foreign }))
         };
-        let keys: BTreeMap<usize, Value> = keys.iter().enumerate().filter_map(value).collect();
+        let keys: BTreeMap<usize, Value> = keys.iter().enumerate().filter_map(value).into_map();
         let mut history =
             replication::Data::new(Lineage::new(Seed::new(1, at as u128)).with_mutation(config.mutation));
         // The keys of the start count as one entry.

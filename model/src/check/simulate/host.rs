@@ -11,6 +11,7 @@ use crate::check::environment::connections::Connection;
 use crate::check::environment::host::{Host, Keys, Process};
 use crate::check::environment::replication::{Data, Detail, Feed};
 use crate::check::scenario::{DataFiles, StreamSpec};
+use crate::compact::Gather;
 use crate::config::Config;
 use crate::state::{NodeState, Saved};
 use crate::types::address::Address;
@@ -33,8 +34,8 @@ impl Setup {
     pub(super) fn positions(&self) -> Positions {
         let addresses = self.members.iter().map(|it| (it.own().address.ip.clone(), it.own().address.port));
         Positions {
-            named: self.members.iter().map(|it| it.id).zip(0..).collect(),
-            at: addresses.zip(0..).collect(),
+            named: self.members.iter().map(|it| it.id).zip(0..).into_map(),
+            at: addresses.zip(0..).into_map(),
         }
     }
 
@@ -124,7 +125,7 @@ impl<'r> Host<Followed> for Simulation<'r> {
         let kept = old.iter().filter(|(_, it)| !slots.contains(it.slot));
         kept.chain(new.iter().filter(|(_, it)| slots.contains(it.slot)))
             .map(|(key, it)| (*key, *it))
-            .collect()
+            .into_map()
     }
 
     fn show_change(&self, run: &mut Run<'r>, at: usize, change: Change, _: bool) {

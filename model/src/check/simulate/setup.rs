@@ -12,6 +12,7 @@ use crate::check::properties::KeyView;
 use crate::check::questions::{Asks, Question};
 use crate::check::scenario::{Expect, ProcessCommand, Scenario};
 use crate::check::world::World;
+use crate::compact::{Gather, sort_by_key};
 use crate::config::{Config, NoKeys};
 use crate::effect::Effects;
 use crate::input::Input;
@@ -239,7 +240,7 @@ impl Setup {
                 older: None,
             });
         }
-        members.sort_by_key(|member| member.id);
+        sort_by_key(&mut members, |member| member.id);
         place_in_zones(&mut members, zones);
         Ok(Self::of_members(members))
     }
@@ -293,7 +294,7 @@ impl Setup {
     }
 
     fn of_members(members: Vec<Member>) -> Self {
-        let properties = OF_ANY_CLUSTER.iter().map(|name| ((*name).to_owned(), Expect::Holds)).collect();
+        let properties = OF_ANY_CLUSTER.iter().map(|name| ((*name).to_owned(), Expect::Holds)).into_map();
         Self { members, properties, size: None, world: None }
     }
 
@@ -309,7 +310,7 @@ impl Setup {
 
     /// Returns the number of zones that have a node.
     pub fn zones(&self) -> usize {
-        self.members.iter().map(|member| member.zone).collect::<BTreeSet<_>>().len()
+        self.members.iter().map(|member| member.zone).into_set().len()
     }
 
     /// Returns the number of slots.
@@ -321,7 +322,7 @@ impl Setup {
     pub fn properties(&self) -> Vec<&str> {
         let mut names: Vec<&str> = self.properties.keys().map(String::as_str).collect();
         let number = |name: &str| name.trim_matches(char::is_alphabetic).parse().unwrap_or(u8::MAX);
-        names.sort_by_key(|name| (!name.starts_with('S'), number(name)));
+        sort_by_key(&mut names, |name| (!name.starts_with('S'), number(name)));
         names
     }
 
@@ -386,7 +387,7 @@ fn agree_on_shards(state: &mut NodeState, config: &Config) {
 }
 
 fn place_in_zones(members: &mut [Member], zones: usize) {
-    let hosts: BTreeSet<Box<str>> = members.iter().map(|it| it.config.announce.ip.clone()).collect();
+    let hosts: BTreeSet<Box<str>> = members.iter().map(|it| it.config.announce.ip.clone()).into_set();
     let founder = |member: &Member| member.own().master.unwrap_or(member.id);
     let shards: BTreeSet<NodeId> = members.iter().map(founder).collect();
     let mut replicas: BTreeMap<NodeId, usize> = BTreeMap::new();

@@ -10,6 +10,7 @@ use crate::check::environment::methods::*;
 use crate::check::environment::replication::start::Exit;
 use crate::check::environment::replication::sync::Psync;
 use crate::check::environment::replication::{Dump, Entry, Files};
+use crate::compact::sort_by_key;
 use crate::input::{Input, Timer};
 use crate::migration::JobInput;
 use crate::protocol::election::Validity;
@@ -42,7 +43,7 @@ impl Run<'_> {
         let master = |at: usize| host().node_named(self, &self.nodes[at].core.myself().master?);
         let masters: Vec<Option<usize>> = (0..self.nodes.len()).map(master).collect();
         let mut order: Vec<usize> = (0..masters.len()).collect();
-        order.sort_by_key(|&at| {
+        sort_by_key(&mut order, |&at| {
             std::iter::successors(masters[at], |&it| masters[it]).take(masters.len()).count()
         });
         for &at in &order {

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use super::finite::applied;
 use super::language::{Action, Formula, Kind, Quantifier, Relation, Spec, Update};
+use crate::compact::Gather;
 
 /// The prefix of a relation that holds a new value while later updates still read the old one.
 const NEXT: &str = "next_";
@@ -79,7 +80,7 @@ impl Scope<'_> {
             constants.map(|name| format!("individual {}", self.typed(name))).collect();
         lines.extend(spec.relations.iter().map(|it| format!("relation {}", self.signature(it))));
         let steps = spec.actions.iter().map(|action| &action.updates).chain([&spec.initially]);
-        let buffered: BTreeSet<usize> = steps.flat_map(|updates| read_later(updates)).collect();
+        let buffered: BTreeSet<usize> = steps.flat_map(|updates| read_later(updates)).into_set();
         lines.extend(
             buffered.iter().map(|at| format!("relation {NEXT}{}", self.signature(&spec.relations[*at]))),
         );

@@ -3,6 +3,7 @@
 
 use super::observed::{DOWN, master, others, slots};
 use super::{Kept, need};
+use crate::compact::Gather;
 use crate::config::{Config, NoKeys};
 use crate::effect::{Effect, Effects};
 use crate::input::{Dice, Input, Link, Receipt, Timer};
@@ -164,9 +165,9 @@ fn report(state: &NodeState, master: &Peer) -> Input {
         node: master.id,
         config_epoch: Epoch(state.current_epoch().0.saturating_add(1)),
         slots: master.slots.clone(),
-        migrating: master.slots.iter().zip(partner).collect(),
-        importing: slots(state).filter(|slot| !master.slots.contains(*slot)).zip(partner).collect(),
-        false_offsets: others(state).map(|p| (p.id, 1)).collect(),
+        migrating: master.slots.iter().zip(partner).into_map(),
+        importing: slots(state).filter(|slot| !master.slots.contains(*slot)).zip(partner).into_map(),
+        false_offsets: others(state).map(|p| (p.id, 1)).into_map(),
     }))
 }
 

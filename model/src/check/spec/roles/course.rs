@@ -4,6 +4,7 @@
 //! [`Layout`]. Whatever a node can say in one of these moments may arrive later, in any order and any number of times.
 
 use super::cluster::{Cluster, EPOCH, EPOCH_STEP, MASTERS, NAMES, S, SLOT, T, W};
+use crate::compact::sort_by_key;
 
 const MOVING: usize = SLOT.index();
 
@@ -122,7 +123,7 @@ pub(super) fn courses(cluster: &Cluster, depth: usize) -> Vec<Course> {
         starts.retain(|course| course.locals.iter().any(|it| matches!(it, Local::Suspicion(_))));
     }
     let mut all: Vec<Course> = starts.into_iter().flat_map(|course| first.go_on(course, depth)).collect();
-    all.sort_by_key(|course| course.words.len());
+    sort_by_key(&mut all, |course| course.words.len());
     all
 }
 

@@ -9,6 +9,7 @@ use crate::check::world::World;
 use crate::check::world::shell::{In, node_id};
 use crate::check::world::state::{Label, Life, Rest};
 use crate::check::world::store::data::{Data, Labels};
+use crate::compact::sort_by_key;
 use crate::protocol::election::Stage;
 use crate::shard::{Lineage, Seed};
 use crate::state::NodeState;
@@ -55,7 +56,7 @@ impl World {
             key.disk.fill(Label::None);
         }
         let mut order: Vec<usize> = all.clone().collect();
-        order.sort_by_key(|&node| self.scenario.depth_of(node));
+        sort_by_key(&mut order, |&node| self.scenario.depth_of(node));
         order.iter().for_each(|&node| self.first_sync(s, node, self.scenario.master_of(node)));
         let old_files = self.write_first_keys(s, &order)?;
         s.nodes = cells;
@@ -101,7 +102,7 @@ impl World {
                 }
             }
         }
-        writes.sort_by_key(|&(_, k, label)| {
+        sort_by_key(&mut writes, |&(_, k, label)| {
             (label != Label::Old, keys[k].old_at.len() + keys[k].unsaved_at.len())
         });
         let (mut files, mut stopped) = (vec![None; nodes.len()], vec![None; nodes.len()]);

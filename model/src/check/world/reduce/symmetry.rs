@@ -22,7 +22,6 @@
 //! (`proofs/tests/exchangeable.rs`).
 
 use std::cmp::Ordering;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::renaming::Renaming;
@@ -34,6 +33,7 @@ use crate::check::world::state::{Rest, WorldState};
 use crate::check::world::store::contents::{Contents, Facts};
 use crate::check::world::store::messages::{Item, Messages, What};
 use crate::check::world::verdict::ballots::Ballots;
+use crate::compact::Gather;
 
 /// The ways in which exchangeable nodes may change places.
 pub(crate) struct Symmetry {
@@ -92,7 +92,7 @@ impl Symmetry {
             let specs = scenario.nodes.iter().filter(|n| group.contains(&n.name));
             let kinds =
                 specs.map(|n| (&n.rules, n.mutation, &n.cluster, scenario.forgotten.contains(&n.name)));
-            if kinds.collect::<BTreeSet<_>>().len() > 1 {
+            if kinds.into_set().len() > 1 {
                 return wrong(
                     "the nodes of a group must be in one cluster and have the same rules, and `forgotten` must \
                      name all of them or none",

@@ -9,6 +9,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use crate::compact::Gather;
 use crate::config::Config;
 use crate::input::{Input, Timer};
 use crate::state::NodeState;
@@ -73,7 +74,7 @@ impl Executed {
             state_ok: state.state_ok(),
             peers: peers(state).collect(),
             failed: state.peers().iter().filter(|p| p.is_fail()).map(|p| p.id).collect(),
-            imports: state.recent_imports().iter().map(|(&slot, &source)| (slot, source)).collect(),
+            imports: state.recent_imports().iter().map(|(&slot, &source)| (slot, source)).into_set(),
         }
     }
 
@@ -108,7 +109,7 @@ impl Executed {
         self.master = self.master.map(name);
         self.peers = self.peers.iter().copied().map(name).collect();
         self.failed = self.failed.iter().copied().map(name).collect();
-        self.imports = self.imports.iter().map(|&(slot, source)| (slot, name(source))).collect();
+        self.imports = self.imports.iter().map(|&(slot, source)| (slot, name(source))).into_set();
     }
 
     /// Ends a step that has led to the state `after`. Returns the shell if it differs from what this
@@ -190,7 +191,7 @@ impl Executed {
             master: self.master.map(name),
             peers: self.peers.iter().copied().map(name).collect(),
             failed: self.failed.iter().copied().map(name).collect(),
-            imports: self.imports.iter().map(|&(at, source)| (way.slot(at), name(source))).collect(),
+            imports: self.imports.iter().map(|&(at, source)| (way.slot(at), name(source))).into_set(),
             ..*self
         }
     }

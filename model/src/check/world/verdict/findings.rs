@@ -10,6 +10,7 @@ use crate::check::meanings::property_as_subject;
 use crate::check::questions::Asks;
 use crate::check::scenario::{Assumption, Evidence, Scenario};
 use crate::check::world::{Story, World};
+use crate::compact::Gather;
 
 /// What a verdict says if replicas ask for votes, and none of them ever wins.
 const NONE_ELECTED: &str = "a replica that wins an election. It needs the votes of more than half of the masters \
@@ -106,7 +107,7 @@ impl World {
             untried: if is_whole { differences(scenario, &untried) } else { Vec::new() },
             has_untried_part: untried.keys().any(|name| !scenario.untried.contains(name)),
             untried_parts: untried,
-            unlisted: self.unlisted_names().map(standing).collect(),
+            unlisted: self.unlisted_names().map(standing).into_map(),
             unlisted_lack_election: self.unlisted_names().filter(lacks_election).collect(),
             has_winner,
             beyond_bounds: left_out.into_iter().chain(choices).filter(|_| has_claim).chain(advice).collect(),

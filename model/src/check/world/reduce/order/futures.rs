@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::check::world::state::{Actor, Rest};
+use crate::compact::Gather;
 
 /// All that the effect of a message depends on at its receiver.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
@@ -51,7 +52,7 @@ impl Futures {
 
     /// Returns what a node is and can become, the nearest first.
     pub(super) fn of(&self, now: Local, span: Span) -> Vec<Local> {
-        let (mut all, mut seen, mut at) = (vec![now], BTreeSet::from([now]), 0);
+        let (mut all, mut seen, mut at) = (vec![now], [now].into_iter().into_set(), 0);
         while let Some(&local) = all.get(at) {
             let next = self.0.get(&local).filter(|_| span == Span::AllLives || !local.has_ended);
             all.extend(next.into_iter().flatten().filter(|next| seen.insert(**next)));
