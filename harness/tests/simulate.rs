@@ -233,7 +233,7 @@ fn bad_input_gets_a_clear_error() {
         ("--nodes 6 --slots 2", "from 3 to 16384"),
         ("--nodes 6 --runs 0", "from 1 to 100000"),
         ("--nodes 6 --loss 100", "from 0 to 500000"),
-        ("--nodes 6 --delay nan", "a number like"),
+        ("--nodes 6 --delay nan", "a time like"),
         ("--nodes 6 --rules mine", "no rules \"mine\""),
         ("--nodes 6 --switch mine=on", "no switch \"mine\""),
         ("--nodes 6 --replicas 0 --experiment failover", "no master has a replica"),
