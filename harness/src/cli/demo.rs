@@ -67,8 +67,6 @@ pub(crate) struct Demo {
 }
 
 pub(crate) fn run(args: &Demo) -> Exit {
-    // SAFETY: The process has no other thread yet, so nothing reads the environment meanwhile.
-    unsafe { std::env::set_var(super::reshard::IN_DEMO, "1") };
     match all(args) {
         Ok(true) => Exit::Success,
         Ok(false) => Exit::Failure,

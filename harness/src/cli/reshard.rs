@@ -6,13 +6,11 @@ use std::{fmt, io};
 use clap::Args;
 use slotproof::admin::manager::{Console, Event, EventKind, Progress, is_doubt};
 use slotproof::admin::operate::move_unplanned;
+use slotproof::lab::demo::IN_DEMO;
 
 use super::console::read_answer;
 use super::exit::Exit;
 use super::out;
-
-/// The demo sets this variable, because its own operator needs no warning.
-pub(super) const IN_DEMO: &str = "SLOTPROOF_IN_DEMO";
 
 /// Finish open slots, then move slots to a node, without a plan. This is the operator of the demo. For
 /// your own cluster, use `slotproof cluster reshard`.

@@ -19,6 +19,10 @@ use crate::lab::load::{Load, Plan as LoadPlan, Running, key_name};
 use crate::lab::roles::RoleWatch;
 use crate::lab::takeover::kill_master;
 
+/// The demo gives its operator this variable, with which `slotproof reshard` prints no warning.
+#[doc(hidden)]
+pub const IN_DEMO: &str = "SLOTPROOF_IN_DEMO";
+
 /// The length of a value, in bytes.
 const VALUE_BYTES: usize = 64;
 /// The number of masters that share the slots. One more master is empty. The replicas follow in the
@@ -252,7 +256,7 @@ struct Finished {
 impl Operator<'_> {
     fn start(&self) -> io::Result<(Process, impl Iterator<Item = io::Result<String>> + use<>)> {
         let mut command = Command::new(self.tool);
-        command.args(["reshard", self.entry, "--to", self.to, "--slots", self.slots]);
+        command.args(["reshard", self.entry, "--to", self.to, "--slots", self.slots]).env(IN_DEMO, "1");
         let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn()?;
         let mut process = Process(child);
         let out = process.0.stdout.take().ok_or_else(|| io::Error::other("no output"))?;
