@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use slotproof_model::check::meanings::{property_as_subject, property_in_words};
+use slotproof_model::check::meanings::{property_as_subject, violation_in_words};
 use slotproof_model::check::retrace::version_line;
 use slotproof_model::check::world::{Findings, Story};
 
@@ -130,12 +130,12 @@ pub fn links(row: &Row, to: &str) -> String {
     links.collect::<Vec<_>>().join(", ")
 }
 
-/// Is like [`links`], with the meaning of each property.
+/// Is like [`links`], with what went wrong.
 pub(crate) fn links_in_words(row: &Row, to: &str) -> Vec<String> {
     let link = |(violated, path): (&str, String)| {
         let (code, steps) = violated.split_once(' ').expect("a property and its steps");
         let unit = if steps == "1" { "step" } else { "steps" };
-        format!("[{}]({to}{path}) in {steps} {unit}", property_in_words(code))
+        format!("[{}]({to}{path}) in {steps} {unit}", violation_in_words(code))
     };
     files(row).into_iter().map(link).collect()
 }
@@ -145,5 +145,5 @@ pub fn index(rows: &[Row]) -> String {
     let violated = rows.iter().filter(|row| !row.4.is_empty());
     let lines = violated
         .map(|row| [format!("`{}`", row.0), built_in(row.0).about, links_in_words(row, "").join("<br>")]);
-    table(["world", "about", "violated properties"], lines)
+    table(["world", "about", "what goes wrong"], lines)
 }

@@ -210,10 +210,7 @@ pub fn of_hardened() -> String {
             headings.find(|h| h.starts_with(&format!("{id} "))).unwrap_or_else(|| panic!("no {id}"));
         let kept = heading.chars().filter(|c| c.is_alphanumeric() || " -_".contains(*c));
         let title = &heading[id.len() + 1..];
-        format!(
-            "[{title} ({id})](hazards.md#{})",
-            kept.collect::<String>().to_lowercase().replace(' ', "-")
-        )
+        format!("[{title} ({id})](hazards.md#{})", kept.collect::<String>().to_lowercase().replace(' ', "-"))
     };
     let line = |switch: &Switch| {
         let (hazards, witness) = match switch.need {

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use slotproof_model::check::cards::{cards, faults};
-use slotproof_model::check::meanings::property_in_words;
+use slotproof_model::check::meanings::violation_in_words;
 use slotproof_model::check::scenario::{Expect, Scenario};
 
 use crate::Explored;
@@ -104,14 +104,14 @@ pub fn index(caught: &[Caught]) -> String {
         let scenario = row.scenario();
         let (fault, meaning) = broken_rule(&scenario);
         let (world, property) = (row.world, row.property);
-        let found = format!("[{}]({world}/{property}.txt)", property_in_words(property));
+        let found = format!("[{}]({world}/{property}.txt)", violation_in_words(property));
         [format!("`{fault}`"), meaning, format!("[{}]({world}/world.toml)", scenario.about), found]
     });
     let proved = faults().into_iter().filter(|fault| of_proof().contains(&fault.name)).map(|fault| {
         let found = format!("[the proof]({})", story_file(&fault.name));
         [format!("`{}`", fault.name), fault.text, "none: one node alone".into(), found]
     });
-    table(["seeded fault", "what is broken", "world", "violated property"], lines.chain(proved))
+    table(["seeded fault", "what is broken", "world", "what goes wrong"], lines.chain(proved))
 }
 
 /// What a card names in place of a property, if `slotproof prove` catches a fault that has no world.

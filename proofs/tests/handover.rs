@@ -184,7 +184,8 @@ fn the_theorems_need_their_exceptions() {
 
 #[test]
 fn the_manual_has_each_theorem_and_assumption_of_the_job_in_its_words() {
-    let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/design/proof.md")).unwrap();
+    let page =
+        std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/design/proof.md")).unwrap();
     let job = &Part::specifications()[0];
     for words in job.theorems().chain(job.assumptions()) {
         assert!(page.to_lowercase().contains(&words.to_lowercase()), "docs/design/proof.md lacks: {words}");

@@ -100,7 +100,8 @@ fn the_manual_lists_exactly_what_is_missing() {
         rests.any(|rest| rest.split(' ').any(|word| word == option))
     };
     let mut missing: Vec<&Feature> = common.difference(&ours).filter(|it| !is_shown(it)).collect();
-    let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/server/compatibility.md"));
+    let manual =
+        std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/server/compatibility.md"));
     let manual = manual.expect("the manual");
     let table = manual
         .lines()
