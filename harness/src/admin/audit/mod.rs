@@ -93,8 +93,11 @@ fn look(entry: &str, access: &Access) -> io::Result<(Audit, bool)> {
             continue;
         }
         let role = if absent.is_master { "master" } else { "replica" };
-        let mut text = format!("the {role} {} does not answer: {}", absent.id, absent.why);
-        if !survey.is_suspected(&absent.id) {
+        let why = absent.why.trim_end_matches('.');
+        let mut text = format!("the {role} {} does not answer: {why}", absent.id);
+        if ["WRONGPASS", "NOAUTH"].iter().any(|code| why.contains(code)) {
+            text += ". It runs, and refuses this login: give each node the same user and password";
+        } else if !survey.is_suspected(&absent.id) {
             text += ". No node suspects it. Unless it has only just crashed, it runs and clients are sent \
                      to an address that does not answer: see its cluster-announce-ip and \
                      cluster-announce-port";

@@ -35,6 +35,8 @@ fn directives_are_noticed(program: &Program) -> io::Result<()> {
     })?;
     nodes[3].ask("CONFIG SET cluster-replica-no-failover yes")?;
     finds(&entry, "master-not-replaceable", "cluster-replica-no-failover is yes")?;
+    nodes[3].ask("CONFIG SET requirepass secret")?;
+    finds(&entry, "unreachable-node", "It runs, and refuses this login")?;
 
     // The nodes listen only at 127.0.0.1.
     nodes[1].ask("CONFIG SET cluster-announce-hostname 127.0.0.9")?;
