@@ -17,7 +17,7 @@ use super::tried::{Finding, Harm, Tried};
 
 /// Each row is a world that was explored to the end. It has the digest, the number of states,
 /// whether unreplicated writes were lost, and each violated property with its harm.
-const TABLES: [&str; 14] = [
+const TABLES: [&str; 15] = [
     include_str!("stored/guarded-valkey.txt"),
     include_str!("stored/guarded-redis.txt"),
     include_str!("stored/atomic-valkey.txt"),
@@ -31,6 +31,7 @@ const TABLES: [&str; 14] = [
     include_str!("stored/atomic-redis-epoch-0.txt"),
     include_str!("stored/replace-valkey-epoch-0.txt"),
     include_str!("stored/replace-redis-epoch-0.txt"),
+    include_str!("stored/guarded-valkey-partial-coverage.txt"),
     include_str!("stored/guarded-redis-partial-coverage.txt"),
 ];
 

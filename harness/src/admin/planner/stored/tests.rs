@@ -281,6 +281,12 @@ fn table_of_guarded_moves_on_redis_with_partial_coverage_is_current() {
     compare_table(Change::Guarded, REDIS, Setup::PartialCoverage);
 }
 
+#[test]
+#[ignore = "long: 410 s"]
+fn table_of_guarded_moves_on_valkey_with_partial_coverage_is_current() {
+    compare_table(Change::Guarded, VALKEY, Setup::PartialCoverage);
+}
+
 /// Returns the worlds of each change in clusters that no table was made from.
 fn worlds_of_larger_clusters() -> Vec<Trial> {
     let mut all = Vec::new();
@@ -302,7 +308,7 @@ fn worlds_of_larger_clusters() -> Vec<Trial> {
         };
         for (server, count) in [(VALKEY, 1), (VALKEY, 2), (REDIS, 1), (REDIS, 2)] {
             all.extend([Change::Guarded, Change::Atomic].map(|it| shape.moves(it, server, count)).concat());
-            if server == REDIS && !shape.epochs.contains(&0) {
+            if !shape.epochs.contains(&0) {
                 let partial = Shape { requires_coverage: false, ..shape.clone() };
                 all.extend(partial.moves(Change::Guarded, server, count));
             }
