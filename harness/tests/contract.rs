@@ -301,3 +301,27 @@ fn a_write_while_a_move_is_taken_back_denies_success() -> io::Result<()> {
     assert!(has_key(source)?);
     Ok(())
 }
+
+#[test]
+#[ignore = "slow"]
+fn a_node_of_another_cluster_is_refused_without_a_false_alarm_or_harmful_advice() -> io::Result<()> {
+    let mut cluster = Cluster::start(3, &slotproof(), &[], false)?;
+    cluster.form(3)?;
+    let new = cluster.add(&slotproof())?;
+    let (entry, node) = (cluster.nodes[0].address(), cluster.nodes[new].address());
+    let swapped =
+        refused(&["add-node", &entry, &node], &format!("slotproof cluster add-node {node} {entry}"));
+    assert!(!swapped.text().contains("fix"), "{}", swapped.text());
+
+    // The node shares the history of the master, and then claims its slots alone.
+    done(&["add-node", &node, &entry, "--master-id", &entry])?;
+    let is_linked = |it: &str| it.contains("master_link_status:up");
+    wait_for("it is linked", || {
+        Ok(cluster.nodes[new].ask("INFO replication")?.text().is_some_and(|it| is_linked(&it)))
+    })?;
+    done(&["del-node", &entry, &node])?;
+    cluster.nodes[new].ask("CLUSTER ADDSLOTSRANGE 0 16383")?;
+    let foreign = refused(&["add-node", &node, &entry], "is not empty");
+    assert!(!foreign.text().contains("may lack"), "{}", foreign.text());
+    Ok(())
+}

@@ -9,6 +9,7 @@ use slotproof_model::recipe::outcome::Goal;
 use super::blacklist::{Answer, BLACKLISTED, wait_for_blacklists};
 use super::{Run, change, destroy};
 use crate::admin::manager::health::report;
+use crate::admin::manager::shell::quote;
 use crate::admin::manager::{
     AGREEMENT, Add, Console, Health, JOINING, Member, Newcomer, Survey, bus_port, copies, enter, failed,
     wait_for_agreement, within,
@@ -35,7 +36,9 @@ pub fn add_node(console: &mut dyn Console, wanted: &Add, access: &Access) -> io:
 fn add(console: &mut dyn Console, run: &mut Run, wanted: &Add, access: &Access) -> io::Result<String> {
     let (node, entry) = (&wanted.node, &wanted.entry);
     let first = Survey::take(entry, access)?;
-    run.begin(console, &first, &[(Newcomer::ask(enter(node, access)?)?.id, node.clone())].into())?;
+    let new = Newcomer::ask(enter(node, access)?)?;
+    require_no_other_cluster(&first, &new, wanted)?;
+    run.begin(console, &first, &[(new.id, node.clone())].into())?;
     let (mut survey, health) = wait_for_agreement(entry, access)?;
     report(console, &survey, &health, false);
     if !health.is_good() {
@@ -85,6 +88,29 @@ fn add(console: &mut dyn Console, run: &mut Run, wanted: &Add, access: &Access) 
     run.intent.goals.extend(master.map(|master| Goal::Follows(new.id, master)));
     send(console, &mut survey, &steps, false)?;
     Ok(if steps.is_empty() { "Nothing was left to do." } else { "New node added correctly." }.into())
+}
+
+/// Refuses a node of another cluster before the run watches it, which would take its slots for ours.
+fn require_no_other_cluster(
+    survey: &Survey,
+    new: &Newcomer,
+    Add { node, entry, .. }: &Add,
+) -> io::Result<()> {
+    let is_known = survey.member(&new.id).is_some() || survey.absent.iter().any(|it| it.id == new.id);
+    let has_lone_entry =
+        survey.absent.is_empty() && matches!(&survey.members[..], [one] if one.slots.is_empty());
+    if is_known || new.is_fresh() {
+        Ok(())
+    } else if has_lone_entry {
+        let (first, second) = (quote(entry), quote(node));
+        Err(new.is_not_empty(&format!(
+            "\nThe new node comes first: slotproof cluster add-node {first} {second}"
+        )))
+    } else if new.me.slots.is_empty() {
+        Ok(())
+    } else {
+        Err(new.is_not_empty(""))
+    }
 }
 
 /// Sends the steps with which a member of the survey joins. With `has_functions`, it gets the
