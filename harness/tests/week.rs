@@ -169,21 +169,21 @@ fn a_small_week_on_redis() -> io::Result<()> {
 }
 
 #[test]
-#[cfg_attr(target_os = "linux", ignore = "long: 900 s")]
+#[cfg_attr(target_os = "linux", ignore = "long: 1800 s")]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_week_with_a_million_keys_on_slotproof() -> io::Result<()> {
     week(&slotproof(), LARGE)
 }
 
 #[test]
-#[cfg_attr(target_os = "linux", ignore = "long: 700 s, needs Valkey 9.1")]
+#[cfg_attr(target_os = "linux", ignore = "long: 1500 s, needs Valkey 9.1")]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_week_with_a_million_keys_on_valkey() -> io::Result<()> {
     week(&valkey(), LARGE)
 }
 
 #[test]
-#[cfg_attr(target_os = "linux", ignore = "long: 700 s, needs Redis 8.8")]
+#[cfg_attr(target_os = "linux", ignore = "long: 1500 s, needs Redis 8.8")]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_week_with_a_million_keys_on_redis() -> io::Result<()> {
     week(&redis_8(), LARGE)

@@ -42,13 +42,13 @@ fn compare_with(variable: &str) -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "long: 1500 s, needs the releases"]
+#[ignore = "long: 700 s, needs the releases"]
 fn the_harmless_work_of_3b75ccbe_still_works() -> io::Result<()> {
     compare_with("SLOTPROOF_RELEASE_3B75CCBE")
 }
 
 #[test]
-#[ignore = "long: 1500 s, needs the releases"]
+#[ignore = "long: 700 s, needs the releases"]
 fn the_harmless_work_of_84a72863_still_works() -> io::Result<()> {
     compare_with("SLOTPROOF_RELEASE_84A72863")
 }
