@@ -82,12 +82,13 @@ fn main() -> ExitCode {
 
 /// Returns the definition of the command line, with its whole help.
 fn tool() -> clap::Command {
-    cli::help::complete(Cli::command())
+    cli::help::complete(Cli::command(), None)
 }
 
 /// Reads the command line. After a mistake or a request for help, it ends the process.
 fn parse() -> Cli {
-    let mut tool = tool();
+    let columns = terminal_size::terminal_size().map(|(width, _)| width.0.into());
+    let mut tool = cli::help::complete(Cli::command(), columns);
     let arguments = match cli::entry::arguments() {
         Ok(arguments) => arguments,
         Err(why) => tool.error(clap::error::ErrorKind::InvalidValue, why).exit(),
@@ -95,9 +96,11 @@ fn parse() -> Cli {
     let parsed = tool.try_get_matches_from_mut(arguments).and_then(|it| Cli::from_arg_matches(&it));
     parsed.unwrap_or_else(|error| {
         let typed = Vec::from_iter(std::env::args_os().skip(1).map(|it| it.to_string_lossy().into_owned()));
-        let Some(advice) = cli::slips::advice(&tool, &typed).filter(|_| error.use_stderr()) else {
-            error.exit()
+        let advice = match error.use_stderr() {
+            true => cli::slips::advice(&tool, &typed),
+            false => cli::slips::host_as_help(&typed),
         };
+        let Some(advice) = advice else { error.exit() };
         cli::out::mistake(advice);
         std::process::exit(cli::exit::Exit::Mistake as i32)
     })

@@ -41,8 +41,8 @@ pub(crate) struct Audit {
     /// List each known bug of the servers' versions.
     #[arg(long)]
     verbose: bool,
-    /// How long a node may take for one reply, like 10s, and at least 1s. A node that takes longer
-    /// is reported as a problem.
+    /// How long a node may take for one reply, like 10s. Less than 1s counts as 1s. A node that takes
+    /// longer is reported as a problem.
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = limits::duration)]
     timeout: Duration,
 }

@@ -123,7 +123,7 @@ pub(crate) fn run(args: &Check) -> Exit {
     if is_child() {
         out::mute();
     }
-    if let Some(advice) = slips::node_as_world(&args.scenarios) {
+    if let Some(advice) = slips::node_as_world(&args.scenarios, args.json) {
         out::mistake(advice);
         return Exit::Mistake;
     }

@@ -93,7 +93,7 @@ pub(super) fn read_answer(ask: impl FnOnce()) -> io::Result<String> {
     ask();
     let mut answer = String::new();
     if io::stdin().lock().take(MAX_ANSWER).read_line(&mut answer)? == 0 {
-        let text = "the question was not answered, so nothing was done. Options or --yes can answer it";
+        let text = "the question was not answered, so nothing was done. Give the answer as an option: --from, --to, --slots or --yes";
         return Err(io::Error::new(io::ErrorKind::UnexpectedEof, text));
     }
     Ok(answer.trim_end_matches(['\n', '\r']).to_string())

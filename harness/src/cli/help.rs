@@ -18,25 +18,25 @@ const COLUMNS: usize = 79;
 /// The greatest width of the help in a wide terminal.
 const WIDEST: usize = 100;
 
-/// Returns the tool with its whole help.
-pub(crate) fn complete(tool: Command) -> Command {
-    describe(tool, "").max_term_width(WIDEST)
+/// Returns the tool with its whole help, for a terminal of this width.
+pub(crate) fn complete(tool: Command, terminal: Option<usize>) -> Command {
+    describe(tool, "", terminal.map_or(COLUMNS, |width| width.min(COLUMNS))).max_term_width(WIDEST)
 }
 
 /// Completes the help of a command and of those below it. `path` is like `cluster fix`.
-fn describe(command: Command, path: &str) -> Command {
+fn describe(command: Command, path: &str, columns: usize) -> Command {
     let mut command = command.mut_subcommands(|below| {
         let path = path_below(path, &below);
-        describe(below, &path)
+        describe(below, &path, columns)
     });
     if let Some(topic) = topic(path) {
         let description = command.get_long_about().or(command.get_about()).cloned();
-        command = command.about(topic.summary).after_help(topic.after_options());
+        command = command.about(topic.summary).after_help(topic.after_options(columns));
         if let Some(description) = description {
             command = command.long_about(description);
         }
     }
-    match overview(&command, path) {
+    match overview(&command, path, columns) {
         Some(text) => command.help_template(text),
         None => command,
     }
@@ -55,9 +55,10 @@ fn topics_below(path: &str) -> Vec<&'static Topic> {
     TOPICS.iter().filter(|topic| topic.parent_and_name().0 == path).collect()
 }
 
-/// Returns the template of a help that lists commands in groups, and fits a screen of 24 lines.
+/// Returns the template of a help that lists commands in groups, and fits a screen of 24 lines
+/// unless that is narrow.
 /// Returns `None` if the commands below this one have no groups.
-fn overview(command: &Command, path: &str) -> Option<String> {
+fn overview(command: &Command, path: &str, columns: usize) -> Option<String> {
     let topics = topics_below(path);
     let group_width = topics.iter().map(|topic| topic.group.len()).max().filter(|width| *width > 0)?;
     let name_width = topics.iter().map(|topic| topic.parent_and_name().1.len()).max()?;
@@ -65,20 +66,24 @@ fn overview(command: &Command, path: &str) -> Option<String> {
     for group in topics.chunk_by(|a, b| a.group == b.group) {
         for (at, topic) in group.iter().enumerate() {
             let (label, name) = (if at == 0 { topic.group } else { "" }, topic.parent_and_name().1);
-            text += &format!("{label:<group_width$}  {name:<name_width$}  {}\n", topic.summary);
+            if columns < COLUMNS {
+                text.extend((at == 0).then(|| format!("{label}\n")));
+                text += &hanging(&format!("  {name:<name_width$} "), topic.summary, columns);
+            } else {
+                text += &format!("{label:<group_width$}  {name:<name_width$}  {}\n", topic.summary);
+            }
         }
     }
     text.push('\n');
     for option in command.get_arguments().filter(|option| option.get_help_heading().is_none()) {
         if let Some((name, help)) = option.get_long().zip(option.get_help()) {
-            text += &format!("      --{name:<9}{help}\n");
+            text += &hanging(&format!("      --{name:<8}"), &help.to_string(), columns);
         }
     }
     let has_connection = command.get_arguments().any(|option| option.get_help_heading() == Some(CONNECTION));
-    text += match has_connection {
-        true => "  -h, --help     After a command: its example, options and connection options\n",
-        false => "  -h, --help     After a command: its example, options and exit statuses\n",
-    };
+    let last = if has_connection { "connection options" } else { "exit statuses" };
+    text +=
+        &hanging("  -h, --help    ", &format!("After a command: its example, options and {last}"), columns);
     if command.get_version().is_some() {
         text += "  -V, --version  Print the version\n";
     }
@@ -92,10 +97,10 @@ impl Topic {
     }
 
     /// Returns the end of the help. The examples come last, so that they stay on the screen.
-    fn after_options(&self) -> String {
+    fn after_options(&self, columns: usize) -> String {
         let mut text = String::from("Exit status:\n");
         for (exit, meaning) in self.statuses {
-            text += &hanging(&format!("  {:<4}", *exit as u8), meaning);
+            text += &hanging(&format!("  {:<4}", *exit as u8), meaning, columns);
         }
         text += if self.examples.len() == 1 { "\nExample:\n" } else { "\nExamples:\n" };
         text.extend(self.examples.iter().map(|example| format!("  slotproof {example}\n")));
@@ -104,10 +109,10 @@ impl Topic {
 }
 
 /// Wraps a text behind a label, and indents its further lines as far.
-fn hanging(label: &str, text: &str) -> String {
+fn hanging(label: &str, text: &str, columns: usize) -> String {
     let (mut lines, mut line) = (String::new(), label.to_string());
     for word in text.split(' ') {
-        if line.len() + 1 + word.len() > COLUMNS {
+        if line.len() + 1 + word.len() > columns {
             lines += &format!("{line}\n");
             line = " ".repeat(label.len());
         }

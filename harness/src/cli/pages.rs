@@ -326,7 +326,8 @@ fn violated(run: &Run, p: &Property) -> String {
     if let Some(meaning) = explain::explain(&p.name) {
         let _ = writeln!(
             text,
-            "<details><summary>The property: {in_words}</summary><pre>{}</pre></details>",
+            "<details><summary>What the property {} demands</summary><pre>{}</pre></details>",
+            escaped(&p.name),
             escaped(&meaning)
         );
     }

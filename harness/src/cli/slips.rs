@@ -13,8 +13,7 @@ const SECRET: [&str; 3] = ["-a", "--auth", "--pass"];
 
 /// Returns advice for arguments that the parser of `tool` has refused. They lack the program's name.
 pub(crate) fn advice(tool: &Command, arguments: &[String]) -> Option<String> {
-    let is_of_cluster =
-        |name: &str| tool.find_subcommand("cluster").is_some_and(|it| it.find_subcommand(name).is_some());
+    let is_of_cluster = |name: &str| has(tool, "cluster", name);
     let words = Vec::from_iter(arguments.iter().map(String::as_str));
     let after_cluster = words.strip_prefix(&["cluster"]).unwrap_or(&words);
     if after_cluster.first()?.starts_with('-')
@@ -31,6 +30,28 @@ pub(crate) fn advice(tool: &Command, arguments: &[String]) -> Option<String> {
     match words[..] {
         ["check", ref rest @ ..] if rest.iter().any(|word| is_node(word)) => Some(to_audit(rest)),
         ["cluster", "plan", ..] => Some(run("`plan` stands in the place of `cluster`", &[&words[1..]])),
+        ["repair", ref rest @ ..] | ["cluster", "repair", ref rest @ ..] => {
+            Some(run("the command that repairs is `fix`", &[&["cluster", "fix"], rest]))
+        }
+        ["cluster", "import", ..] => Some(run(
+            "there is no `import`, but `restore` loads a server's dump",
+            &[&["cluster", "restore", "--help"]],
+        )),
+        ["cluster", "set-timeout", node, milliseconds] => Some(run(
+            "there is no `set-timeout`, but `call` sends a command to each node",
+            &[&["cluster", "call", node, "CONFIG", "SET", "cluster-node-timeout", milliseconds]],
+        )),
+        ["cluster", name, ..] if words.contains(&"--dry-run") && has(tool, "plan", name) => {
+            let rest = Vec::from_iter(words[1..].iter().copied().filter(|word| *word != "--dry-run"));
+            Some(run("`plan` shows what a change would do", &[&["plan"], &rest]))
+        }
+        ["cluster", ..] if words.contains(&"-y") => {
+            let long = Vec::from_iter(words.iter().map(|word| if *word == "-y" { "--yes" } else { word }));
+            Some(run("-y is written --yes", &[&long]))
+        }
+        ["cluster" | "plan", "reshard", ..] if with_ranges(&words) != words => {
+            Some(run("--slots takes a count, and --ranges the numbers of slots", &[&with_ranges(&words)]))
+        }
         ["reshard", ..] => {
             Some(run("`reshard` is a command of `cluster`", &[&["cluster"], &with_ranges(&words)]))
         }
@@ -41,14 +62,31 @@ pub(crate) fn advice(tool: &Command, arguments: &[String]) -> Option<String> {
     }
 }
 
+/// Returns advice for `-h HOST -p PORT`, which the parser takes for a request for help.
+pub(crate) fn host_as_help(arguments: &[String]) -> Option<String> {
+    let mut words = Vec::from_iter(arguments.iter().map(String::as_str));
+    let mut take = |option: &str| {
+        let at = words.windows(2).position(|pair| pair[0] == option && !pair[1].starts_with('-'))?;
+        words.drain(at..at + 2).nth(1)
+    };
+    let node = [take("-h")?, take("-p")?].join(":");
+    Some(run("-h asks for help, and a node is written HOST:PORT", &[&words, &[&node]]))
+}
+
 /// Returns advice if `check` was given a node in the place of worlds.
-pub(super) fn node_as_world(worlds: &[String]) -> Option<String> {
-    let words = Vec::from_iter(worlds.iter().map(String::as_str));
+pub(super) fn node_as_world(worlds: &[String], is_json: bool) -> Option<String> {
+    let mut words = Vec::from_iter(worlds.iter().map(String::as_str));
     let is_slip = match words[..] {
-        [_, port] if port.parse::<u16>().is_ok() => !Path::new(port).exists(),
+        // The directory of a node often has the name of its port.
+        [_, port] if port.parse::<u16>().is_ok() => !Path::new(port).is_file(),
         _ => !words.is_empty() && words.iter().all(|word| is_node(word)),
     };
+    words.extend(is_json.then_some("--json"));
     is_slip.then(|| to_audit(&words))
+}
+
+fn has(tool: &Command, command: &str, below: &str) -> bool {
+    tool.find_subcommand(command).is_some_and(|it| it.find_subcommand(below).is_some())
 }
 
 fn is_node(word: &str) -> bool {
@@ -121,6 +159,12 @@ mod tests {
             ("--cluster create h:1 --cluster-yes", "cluster create h:1 --cluster-yes"),
             ("cluster --cluster info h:1", "cluster info h:1"),
             ("-a secret --tls --cluster check h:1", "cluster -a PASSWORD --tls check h:1"),
+            ("repair h:1", "cluster fix h:1"),
+            ("cluster repair h:1 --yes", "cluster fix h:1 --yes"),
+            ("cluster set-timeout h:1 5000", "cluster call h:1 CONFIG SET cluster-node-timeout 5000"),
+            ("cluster rebalance h:1 --dry-run", "plan rebalance h:1"),
+            ("cluster fix h:1 -y", "cluster fix h:1 --yes"),
+            ("cluster reshard h:1 --to b --slots 0-99", "cluster reshard h:1 --to b --ranges 0-99"),
             ("cluster plan rebalance h:1", "plan rebalance h:1"),
             ("check h:1 --pass=secret", "audit h:1 --pass=PASSWORD"),
             ("check h:1 -asecret", "audit h:1 -aPASSWORD"),
@@ -141,13 +185,22 @@ mod tests {
     }
 
     #[test]
+    fn the_host_option_of_redis_cli_is_no_request_for_help() {
+        let text = host_as_help(&words("cluster info -h a -p 1 -a secret")).expect("advice");
+        assert!(text.ends_with("slotproof cluster info -a PASSWORD a:1"), "{text}");
+        for help in ["-h", "cluster -h info", "audit -h -p 1"] {
+            assert_eq!(host_as_help(&words(help)), None, "{help}");
+        }
+    }
+
+    #[test]
     fn a_node_is_not_taken_for_a_world() {
         for node in ["10.0.0.1:7000", "localhost 7000", "rediss://h"] {
-            let text = node_as_world(&words(node)).expect(node);
-            assert!(text.ends_with(&format!("slotproof audit {node}")), "{text}");
+            let text = node_as_world(&words(node), true).expect(node);
+            assert!(text.ends_with(&format!("slotproof audit {node} --json")), "{text}");
         }
         for worlds in [vec![], words("gossip-2"), words("gossip-2 mine.toml"), words("gossip-2 h:1")] {
-            assert_eq!(node_as_world(&worlds), None);
+            assert_eq!(node_as_world(&worlds, false), None);
         }
     }
 }

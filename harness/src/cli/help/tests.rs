@@ -118,3 +118,13 @@ fn each_option_for_a_time_takes_a_unit() {
     }
     assert!(count > 20, "{count}");
 }
+
+#[test]
+fn the_lists_of_commands_wrap_to_a_narrow_terminal() {
+    for line in ["slotproof --help", "slotproof cluster --help"] {
+        let tool = complete(<crate::Cli as clap::CommandFactory>::command(), Some(60));
+        let help = tool.term_width(60).try_get_matches_from(line.split(' ')).expect_err(line).to_string();
+        let is_example = |line: &str| line.starts_with("Example");
+        assert!(help.lines().all(|line| line.len() <= 60 || is_example(line)), "{help}");
+    }
+}

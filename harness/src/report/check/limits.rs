@@ -63,7 +63,7 @@ pub fn duration(text: &str) -> Result<Duration, String> {
     let seconds = scaled(text, &[("s", 1), ("m", 60), ("h", 3_600)]);
     let time =
         seconds.map(Duration::from_secs).or_else(|| scaled(text, &[("ms", 1)]).map(Duration::from_millis));
-    time.ok_or_else(|| "a number with ms, s, m or h is expected, like 90s".into())
+    time.ok_or_else(|| "a whole number with ms, s, m or h is expected, like 90s".into())
 }
 
 /// Reads a number of bytes like `500M` or `2G`.
