@@ -225,14 +225,15 @@ impl Part for Leaver {
         ids.extend(master.into_iter().chain(sibling.map(|n| n.id)));
         let others = Vec::from_iter(snapshot.voters().map(|n| n.id).filter(|id| !ids.contains(id)));
         ids.extend(others.iter().take(if ids.len() == 1 { 2 } else { 1 }));
-        let cast = cast(snapshot, &ids, way);
-        let leaver = cast.name(&self.id);
-        if way.by_role {
+        if self.is_replaced {
             // The command takes its order from a later survey, so that of this one means nothing.
+            let roles = cast(snapshot, &ids, &Way { by_role: true, ..Way::default() });
             for forgets in steps.chunk_by_mut(|a, b| matches!((a, b), (Step::Forget(..), Step::Forget(..)))) {
-                forgets.sort_by_key(|step| cast.name(&step.nodes()[0]));
+                forgets.sort_by_key(|step| roles.name(&step.nodes()[0]));
             }
         }
+        let cast = cast(snapshot, &ids, way);
+        let leaver = cast.name(&self.id);
         let script = script(&cast, &steps, way);
         let keys = a_key(&cast, |id| master.map_or(*id != self.id, |master| master == *id));
         let draft = Draft {
