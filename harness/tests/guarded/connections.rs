@@ -32,21 +32,44 @@ fn closed_connections_leave_no_node_out_of_a_barrier() -> io::Result<()> {
     stage.has_all_keys(TARGET)
 }
 
-#[test]
-#[ignore = "needs redis-server 7.0"]
-fn no_key_leaves_whose_value_the_source_does_not_send() -> io::Result<()> {
+/// Each value has 100 kB, and the source limits its replies.
+fn with_reply_limit(limit: &str) -> io::Result<Stage> {
     let stage = Stage::new(&Program::Redis, TARGET)?;
     let source = &stage.0.nodes[SOURCE];
     source.ask("CONFIG SET rdbcompression no")?;
     (0..KEYS).try_for_each(|n| source.ask(&format!("SETRANGE {{06S}}{n} 100000 x")).map(drop))?;
-    let limit = |value| source.connect()?.ask(&["CONFIG", "SET", "client-output-buffer-limit", value]);
-    let line = stage.reshard("--no-plan");
-    limit("normal 60kb 0 0")?;
-    refused(&words(&line), "Raise client-output-buffer-limit");
-    assert_eq!(source.ask("DBSIZE")?, Value::Int(KEYS));
-    limit("normal 400kb 0 0")?;
-    done(&words(&line))?;
-    assert_eq!(stage.0.nodes[REPLICA].ask("DBSIZE")?, Value::Int(KEYS));
+    source.connect()?.ask(&["CONFIG", "SET", "client-output-buffer-limit", limit])?;
+    Ok(stage)
+}
+
+#[test]
+#[ignore = "needs redis-server 7.0"]
+fn only_a_value_that_the_source_does_not_send_moves_without_the_journal() -> io::Result<()> {
+    for (limit, is_too_large) in [("normal 60kb 0 0", true), ("normal 400kb 0 0", false)] {
+        let stage = with_reply_limit(limit)?;
+        let out = done(&words(&stage.reshard("--no-plan")))?.text();
+        assert_eq!(out.contains("moved without a journal"), is_too_large, "{out}");
+        assert_eq!(stage.0.nodes[REPLICA].ask("DBSIZE")?, Value::Int(KEYS));
+    }
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs redis-server 7.0"]
+fn no_key_follows_one_without_a_journal_until_it_is_replicated() -> io::Result<()> {
+    let stage = with_reply_limit("normal 60kb 0 0")?;
+    let [source, target, replica] = [SOURCE, TARGET, REPLICA].map(|n| &stage.0.nodes[n]);
+    let mut operator = Operator::connect(&target.address(), &Access::default())?;
+    let mut is_open = false;
+    let mut observer = |_: &Move, step| {
+        if step == MoveStep::Migrating {
+            replica.ask("CLIENT PAUSE 600000 WRITE").expect("the replica stalls");
+            is_open = true;
+        }
+        if is_open && step == MoveStep::Waiting { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    };
+    assert!(operator.bring(&[0], None, target.id()?.parse().expect("an id"), &mut observer)?.stopped);
+    assert_eq!([source.ask("DBSIZE")?, target.ask("DBSIZE")?], [KEYS - 1, 1].map(Value::Int));
     Ok(())
 }
 

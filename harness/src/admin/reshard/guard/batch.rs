@@ -2,7 +2,8 @@
 //! the source, and no client has to be paused.
 //!
 //! The keys leave even if the reply with their values is lost. So a source that limits its replies
-//! first has to send the values alone. After any other lost reply they are read from the target.
+//! first has to send the values alone, and a value that it does not send moves without the journal. After
+//! any other lost reply they are read from the target.
 //!
 //! A full master of Redis 7.0 or 7.2 refuses each transaction. It gets the same requests without one, and
 //! the target then corrects values that a client has changed in between.
@@ -10,8 +11,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::time::{Duration, Instant};
-
-use slotproof_model::{Slot, key_slot};
 
 use super::journal::{Entry, Journal, directory, now_ms};
 use super::replicas::Position;
@@ -82,6 +81,9 @@ impl Operator {
             // The source has to list its keys again after each part of a divided batch.
             self.forget_ahead();
             if !self.fits_one_reply(it, &keys)? {
+                if let [key] = &keys[..] {
+                    return self.migrate_without_journal(it, (route, option), key, observer);
+                }
                 let (first, second) = keys.split_at(keys.len() / 2);
                 self.pace.shrink_to(first.len());
                 return match self.migrate_with_journal(it, (route, option), first, observer)? {
@@ -134,18 +136,7 @@ impl Operator {
         Err(self.master(&it.from)?.wrong("EXEC", &"it is redirected again and again"))
     }
 
-    /// Fails before a slot opens if the journal cannot get one of its known large keys.
-    pub(super) fn refuse_unreadable_keys(&mut self, it: &Move) -> io::Result<()> {
-        let needs_journal =
-            |key: &&Vec<u8>| !self.guard.replicas.is_empty() && key_slot(key) == Slot::new(it.slot);
-        let keys = Vec::from_iter(self.checked.large_keys.lock().iter().filter(needs_journal).cloned());
-        keys.chunks(1).try_for_each(|key| self.fits_one_reply(it, key).map(drop))
-    }
-
     /// Whether the source sends the values of these keys in one reply.
-    ///
-    /// # Errors
-    /// Also when a single key does not fit.
     fn fits_one_reply(&mut self, it: &Move, keys: &[Vec<u8>]) -> io::Result<bool> {
         if !self.guard.limits_replies.contains_key(&it.from) {
             let limits = self.master(&it.from)?.directive("client-output-buffer-limit")?;
@@ -163,14 +154,36 @@ impl Operator {
             source.disconnect();
             return Err(error);
         }
-        let [key] = keys else { return Ok(false) };
-        Err(io::Error::other(format!(
-            "{} closes the connection instead of sending the value of \"{}\". The key stays there, because without a \
-             journal a crash of the target could lose it. Raise client-output-buffer-limit for normal clients at \
-             that node while the slot moves",
-            source.address(),
-            short(&key.escape_ascii().to_string())
-        )))
+        Ok(false)
+    }
+
+    /// Moves a key whose value the source does not send, and returns when the replicas of the target have it.
+    fn migrate_without_journal(
+        &mut self,
+        it: &Move,
+        (route, option): (&Route, Option<&str>),
+        key: &Vec<u8>,
+        observer: Observer<'_>,
+    ) -> io::Result<Value> {
+        let (login, timeout_ms) = (self.access.clone(), self.migrate_timeout_ms);
+        let source = self.master(&it.from)?;
+        let (address, name) = (source.address(), short(&key.escape_ascii().to_string()));
+        let reply = source.migrate(route, &login, timeout_ms, option, std::slice::from_ref(key));
+        if matches!(&reply, Ok(Value::Error(_))) {
+            return reply;
+        }
+        self.guard.warn(format!(
+            "Values above the client-output-buffer-limit of {address} moved without a journal, one at a time"
+        ));
+        self.forget_ahead();
+        self.wait_for_all_replicas(it.to, it, observer).inspect_err(|_| {
+            self.guard.doubts.push(format!(
+                "Slot {} may lack the key \"{name}\". It was too large for the journal, and no replica has \
+                 confirmed it, so only the target of the move may have a copy",
+                it.slot
+            ));
+        })?;
+        reply
     }
 
     /// Adds keys to the journal, in place of older values of them.

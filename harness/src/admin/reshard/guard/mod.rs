@@ -261,7 +261,6 @@ impl Operator {
             self.refuse_restarted(&[it.from, it.to])?;
         }
         self.guard.unsettled = Some(it.clone());
-        self.refuse_unreadable_keys(it)?;
         recipe.preparation().into_iter().try_for_each(|wait| self.wait(it, wait, observer))?;
         self.guard.prepared = Some((it.clone(), recipe));
         Ok(())
