@@ -71,6 +71,7 @@ pub(super) struct Fixing {
     #[arg(long, conflicts_with = "replace")]
     take_misplaced: bool,
     /// Take interrupted moves back without trying to finish them, and cancel atomic migrations.
+    /// Writes of clients to the keys that come back can be lost.
     #[arg(long)]
     take_back: bool,
     /// Restore the keys that a guarded move has saved in a .kept file, if the cluster lacks them.

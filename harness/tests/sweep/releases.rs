@@ -4,15 +4,19 @@
 use std::collections::BTreeMap;
 use std::io;
 
-use slotproof::lab::cluster::Program;
+use slotproof::admin::resp::Value;
+use slotproof::lab::cluster::{Cluster, Program};
+use slotproof::lab::tools::run;
 
 use super::{swept, wrapper};
 use crate::seed::seed_or;
-use crate::support::{redis_8, slotproof, tool, valkey};
+use crate::support::{LIMIT, redis_8, slotproof, tool, valkey};
 
 const RELEASED: &str = "--commands create,add-master,add-replica,del-replica,del-master,reshard,\
     reshard-atomic,rebalance,fix,plan-fix,failover,replace,backup,restore";
 const HARMLESS: &str = "clean, with status 0";
+/// This tool takes no move back while clients use its keys.
+const LEFT_OPEN: &str = "fix, full-node: clean, with an error";
 
 /// Returns the outcome of each run of one build.
 fn outcomes(server: &Program, cases: &str, build: &str) -> io::Result<BTreeMap<String, String>> {
@@ -30,13 +34,39 @@ fn new_failures(server: &Program, cases: &str, old: &str, new: &str) -> io::Resu
     Ok(worse.map(|(case, outcome)| format!("{case}: {outcome}")).collect())
 }
 
+/// Whether a build undoes a deletion while it takes a move back from a full target. The client of the sweep
+/// rarely hits that moment, so a pause holds the keys at the target until this one has deleted its key.
+fn undoes_a_deletion(build: &str) -> io::Result<bool> {
+    let cluster = Cluster::start(2, &Program::Redis, &[], false)?;
+    cluster.form(2)?;
+    let (source, target) = (&cluster.nodes[0], &cluster.nodes[1]);
+    source.ask("MSET {06S}stays 1 {06S}moved 1")?;
+    target.ask(&format!("CLUSTER SETSLOT 0 IMPORTING {}", source.id()?))?;
+    source.ask(&format!("CLUSTER SETSLOT 0 MIGRATING {}", target.id()?))?;
+    source.ask(&format!("MIGRATE 127.0.0.1 {} {{06S}}moved 0 60000", target.port))?;
+    target.ask("CONFIG SET maxmemory 1")?;
+    target.ask("CLIENT PAUSE 600000 WRITE")?;
+    std::thread::scope(|scope| {
+        let fix = scope.spawn(|| run(build, &["cluster", "fix", &source.address(), "--yes"], "", LIMIT));
+        let is_closed = || Ok(source.ask("CLUSTER NODES")?.text().is_some_and(|it| !it.contains("->-")));
+        let deleted =
+            cluster.wait("the slot is closed", |_| is_closed()).and_then(|()| source.ask("DEL {06S}moved"));
+        target.ask("CLIENT UNPAUSE")?;
+        deleted.and(fix.join().expect("the thread"))
+    })?;
+    Ok(source.ask("EXISTS {06S}moved")? == Value::Int(1))
+}
+
 /// The seed chooses the server.
 fn compare_with(variable: &str) -> io::Result<()> {
     let release = std::env::var(variable).unwrap_or_else(|_| {
         panic!("set {variable} to the path of that tool; scripts/build-releases makes it")
     });
     let server = [valkey, redis_8, slotproof][(seed_or(0) % 3) as usize]();
-    let failures = new_failures(&server, RELEASED, &release, &tool().to_string_lossy())?;
+    let mut failures = new_failures(&server, RELEASED, &release, &tool().to_string_lossy())?;
+    if failures.iter().any(|it| it == LEFT_OPEN) && undoes_a_deletion(&release)? {
+        failures.retain(|it| it != LEFT_OPEN);
+    }
     assert!(failures.is_empty(), "{release} does these without harm on {server:?}: {failures:#?}");
     Ok(())
 }

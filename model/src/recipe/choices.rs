@@ -56,6 +56,8 @@ pub enum Course {
     TakeBack,
     /// Keys are evicted in both cases. The move is finished only if the operator accepts that.
     Ask,
+    /// The slot stays open, so that clients find all its keys.
+    LeaveOpen,
 }
 
 impl Course {
@@ -66,6 +68,13 @@ impl Course {
             (true, false) => Self::TakeBack,
             (true, true) => Self::Ask,
         }
+    }
+
+    /// Decides about a move that is not finished. A source accepts the keys that have left only after it has
+    /// closed the slot, and clients miss them until they are back. So keys that clients use come back only
+    /// if the operator has asked for that.
+    pub fn by_clients(are_keys_in_use: bool, is_asked_for: bool) -> Self {
+        if are_keys_in_use && !is_asked_for { Self::LeaveOpen } else { Self::TakeBack }
     }
 }
 

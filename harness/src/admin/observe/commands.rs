@@ -1,4 +1,5 @@
-//! The commands that a node has, and how often it has executed those that write.
+//! The commands that a node has, how often it has executed those that write, and how often it has
+//! redirected one.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -44,5 +45,13 @@ pub(crate) fn count_writes(peer: &mut Peer) -> io::Result<Told<u64>> {
     Ok(described(peer, names.collect())?.map(|commands| {
         let writes = commands.iter().filter(|(_, categories)| categories.iter().any(|it| it == "@write"));
         writes.filter_map(|(name, _)| counters.calls(name)).fold(0, u64::wrapping_add)
+    }))
+}
+
+/// Counts the requests that a node has not executed because it lacks their keys in a slot that it migrates.
+pub(crate) fn count_redirections(peer: &mut Peer) -> io::Result<Told<u64>> {
+    Ok(Reading::take_sections(peer, &["errorstats"])?.info.map(|counters| {
+        let count = |name| counters.field(name)?.strip_prefix("count=")?.parse().ok();
+        ["errorstat_ASK", "errorstat_TRYAGAIN"].into_iter().filter_map(count).fold(0, u64::wrapping_add)
     }))
 }

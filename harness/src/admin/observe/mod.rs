@@ -12,7 +12,7 @@ pub(crate) mod probes;
 mod reading;
 mod replication;
 
-pub(crate) use commands::{Commands, count_writes, described};
+pub(crate) use commands::{Commands, count_redirections, count_writes, described};
 pub(crate) use files::{Fsync, Policy};
 pub(crate) use login::{Login, login_obstacle};
 pub(crate) use memory::Memory;

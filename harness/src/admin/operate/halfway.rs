@@ -3,11 +3,13 @@
 //!
 //! A source that has a slot in state MIGRATING refuses the keys that it lacks. So it must close the
 //! slot before they come back, and clients miss these keys for that time. **If they cannot come back,
-//! the source opens the slot again**, so that clients find all keys as before.
+//! the source opens the slot again**, so that clients find all keys as before. While clients ask for
+//! these keys, `--yes` is no consent to that.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::ControlFlow;
+use std::time::Duration;
 
 use slotproof_model::recipe::{Course, SlotMove};
 use slotproof_model::{NodeId, Slot};
@@ -16,9 +18,12 @@ use super::misplaced;
 use super::moves::{step, stopped};
 use super::slots::SlotRepairs;
 use crate::admin::manager::{Console, MoveOptions, Survey, accepted, counted, failed, not_explored, set_of};
-use crate::admin::observe::count_writes;
+use crate::admin::observe::{count_redirections, count_writes};
 use crate::admin::readiness::{Filling, Receiver};
 use crate::admin::reshard::{Gathered, Move, MoveStep, Operator, Transport};
+
+/// How long a source must send no client to a target before the keys there count as unused.
+const QUIET: Duration = Duration::from_secs(1);
 
 /// The decisions about the interrupted moves of one run of `fix`.
 pub(super) struct Halfway {
@@ -28,6 +33,8 @@ pub(super) struct Halfway {
     blocked: BTreeSet<(NodeId, NodeId)>,
     /// Whether the operator has accepted that clients miss keys for a moment.
     is_accepted: bool,
+    /// The number of redirections of each source when it was last quiet.
+    quiet: BTreeMap<NodeId, u64>,
     /// Whether the operator has accepted that a target evicts keys.
     may_evict: bool,
     /// Further connections, on which a target that can evict is measured while keys move.
@@ -40,6 +47,7 @@ impl Halfway {
             always_back,
             blocked: BTreeSet::new(),
             is_accepted: how.yes,
+            quiet: BTreeMap::new(),
             may_evict: how.yes,
             watcher: None,
         }
@@ -131,6 +139,17 @@ impl Halfway {
         self.take_back(console, survey, operator, slots, it, at)
     }
 
+    /// Whether clients ask a source for keys that it lacks. A source that does not tell counts as quiet, and
+    /// [`Self::take_back`] then warns.
+    fn redirects_clients(&mut self, operator: &mut Operator, source: NodeId) -> io::Result<bool> {
+        let Ok(before) = count_redirections(operator.master(&source)?)? else { return Ok(false) };
+        if self.quiet.insert(source, before) == Some(before) {
+            return Ok(false);
+        }
+        std::thread::sleep(QUIET);
+        Ok(count_redirections(operator.master(&source)?)? != Ok(before))
+    }
+
     fn take_back(
         &mut self,
         console: &mut dyn Console,
@@ -142,6 +161,17 @@ impl Halfway {
     ) -> io::Result<()> {
         let (slot, from, to) = (it.slot, survey.called(&it.from), survey.called(&it.to));
         let keys = operator.master(&it.to)?.keys_in_slot(slot)?;
+        // Without --yes, the question below names the risk.
+        let is_asked_for = self.always_back || !slots.how.yes;
+        let are_in_use = keys > 0 && !is_asked_for && self.redirects_clients(operator, it.from)?;
+        if Course::by_clients(are_in_use, is_asked_for) == Course::LeaveOpen {
+            return Err(failed(format!(
+                "slot {slot} stays open, and clients find all its keys. They use those at {to}, so taking the \
+                 move back can lose their writes. Change {to} so that it can take the keys, or stop the clients, \
+                 and run this command again. --take-back accepts that loss. {}",
+                progress(at)
+            )));
+        }
         console.step(format_args!(
             "Taking the move back: slot {slot} stays with {from}, and {to} holds {} of it.",
             counted(keys, "key")

@@ -1,6 +1,7 @@
 //! `fix` takes back a move that cannot be finished.
 
 use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use slotproof::admin::resp::Value;
 use slotproof::lab::cluster::{Cluster, Program};
@@ -85,6 +86,52 @@ fn a_move_to_a_full_valkey_is_taken_back() -> io::Result<()> {
 #[ignore = "long: 10 s, needs Redis 8.8"]
 fn a_move_to_a_full_redis_8_is_taken_back() -> io::Result<()> {
     without_room(&vec![redis_8(); 3])
+}
+
+/// Runs `work` while a client repeats a request at the source.
+fn beside_client<T>(cluster: &Cluster, request: &[&str], work: impl FnOnce() -> T) -> io::Result<T> {
+    let (mut client, has_ended) = (cluster.nodes[0].connect()?, AtomicBool::new(false));
+    client.call(request)?;
+    std::thread::scope(|scope| {
+        scope.spawn(|| while !has_ended.load(Ordering::Relaxed) && client.call(request).is_ok() {});
+        let ended = work();
+        has_ended.store(true, Ordering::Relaxed);
+        Ok(ended)
+    })
+}
+
+fn beside_clients(programs: &[Program]) -> io::Result<()> {
+    for (key, more) in [(0, ""), (2, "--take-back")] {
+        let cluster = halfway(programs)?;
+        cluster.nodes[1].ask("CONFIG SET maxmemory 1")?;
+        let fix = |more: &str, key| {
+            let line = format!("fix {} --yes {more}", cluster.nodes[2].address());
+            let words = Vec::from_iter(line.split_whitespace());
+            beside_client(&cluster, &["GET", &key_of(SLOTS[0], key)], || operate(&words, ""))?
+        };
+        let out = fix("", 2)?;
+        has(&out, "taking the move back can lose their writes");
+        assert_eq!(out.status.code(), Some(1));
+        is_still_open(&cluster)?;
+
+        // A client of a key at the source is in no danger, and the option accepts the danger.
+        fix(more, key)?.success()?;
+        cluster.nodes[1].ask("CONFIG SET maxmemory 0")?;
+        source_has_all(&cluster)?;
+    }
+    Ok(())
+}
+
+#[test]
+#[ignore = "slow"]
+fn keys_that_clients_use_come_back_only_with_consent() -> io::Result<()> {
+    beside_clients(&ours())
+}
+
+#[test]
+#[ignore = "needs Valkey 9.1"]
+fn keys_that_clients_of_valkey_use_come_back_only_with_consent() -> io::Result<()> {
+    beside_clients(&vec![valkey(); 3])
 }
 
 #[test]
