@@ -6,7 +6,8 @@ use std::path::Path;
 use slotproof_model::check::explore::Verdict;
 use slotproof_model::check::hunt::Hunt;
 use slotproof_model::check::scenario::{Evidence, Scenario};
-use slotproof_model::check::world::{Findings, World};
+use slotproof_model::check::world::{Extension, Findings, World};
+use slotproof_model::{Body, Input, OwnRule, Turn};
 use slotproof_proofs::built_in;
 
 use crate::parts::{Part, in_parts};
@@ -80,6 +81,37 @@ fn a_hunt_that_finds_nothing_changes_nothing() {
     let scenario = built_in("abort-during-ask");
     let found = hunted(&scenario, &["at B: CLUSTER SETSLOT 1 STABLE".into()], 1_000);
     assert_eq!(found.to_string(), searched(&scenario, 1).to_string());
+}
+
+#[test]
+fn a_hunt_takes_a_rule_and_properties_of_its_user() {
+    struct NoVotes;
+
+    impl OwnRule for NoVotes {
+        type Memory = ();
+
+        fn step(&self, node: &mut Turn<'_>, (): &mut (), input: Input) {
+            if !matches!(&input, Input::Receive { message, .. } if message.body == Body::AuthRequest) {
+                node.built_in(input);
+            }
+        }
+    }
+
+    let found = |extension: Extension| {
+        let mut scenario = built_in("failover-force");
+        scenario.expect.clear();
+        let extension = extension.always("roles stay", |cluster| {
+            let node = cluster.live().find(|it| it.name == "D" && it.state.myself().is_master())?;
+            Some(format!("{} is a master", node.name))
+        });
+        let mut hunt = Hunt::extended(&scenario, &extension).expect("a world");
+        hunt.advance(1_000, &mut || true);
+        let mut findings = World::extended(scenario, &extension).expect("a world").check(1);
+        hunt.add_to(&mut findings);
+        Vec::from_iter(findings.violations.into_iter().map(|story| story.complaint))
+    };
+    assert_eq!(found(Extension::new()), ["D is a master"]);
+    assert_eq!(found(Extension::new().rule(NoVotes)), [""; 0]);
 }
 
 fn six_nodes() -> Vec<Scenario> {

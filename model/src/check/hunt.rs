@@ -12,11 +12,12 @@ use super::questions::Asks;
 use super::random::Random;
 use super::retrace::{Told, ToldStep, follow};
 use super::scenario::{Scenario, ScenarioError};
-use super::world::{Findings, Judged, Standing, Walks, World};
+use super::world::{Extension, Findings, Judged, Standing, Walks, World};
 
 /// A hunt in one world.
 pub struct Hunt {
     scenario: Scenario,
+    extension: Option<Extension>,
     without: Vec<String>,
     /// The properties and questions for which no run is known.
     open: Vec<String>,
@@ -32,12 +33,29 @@ impl Hunt {
     /// # Errors
     /// If the scenario is wrong.
     pub fn new(scenario: &Scenario, without: &[String]) -> Result<Self, ScenarioError> {
-        let world = World::new(scenario.clone())?;
+        Self::of(scenario, None, without)
+    }
+
+    /// Prepares a hunt with a rule and properties of your own, in the world of [`World::extended`].
+    ///
+    /// # Errors
+    /// As [`World::extended`].
+    pub fn extended(scenario: &Scenario, extension: &Extension) -> Result<Self, ScenarioError> {
+        Self::of(scenario, Some(extension), &[])
+    }
+
+    fn of(
+        scenario: &Scenario,
+        extension: Option<&Extension>,
+        without: &[String],
+    ) -> Result<Self, ScenarioError> {
+        let world = world_of(scenario, extension)?;
         let is_question = |name: &str| world.questions().iter().any(|it| it.name == name);
         let wanted =
             world.all_properties().into_iter().filter(|it| !it.is_harmless || is_question(it.name()));
         Ok(Self {
             scenario: scenario.clone(),
+            extension: extension.cloned(),
             without: without.to_vec(),
             open: wanted.map(|it| it.name().into()).collect(),
             series: None,
@@ -104,7 +122,8 @@ impl Hunt {
     }
 
     fn fresh_world(&self) -> World {
-        World::new(self.scenario.clone()).expect("it was built before").without(self.without.clone())
+        let world = world_of(&self.scenario, self.extension.as_ref());
+        world.expect("it was built before").without(self.without.clone())
     }
 
     /// Whether a new world can follow the text of a run, and comes to the same result.
@@ -118,5 +137,12 @@ impl Hunt {
             None => told.properties.push((result.name.clone(), story.complaint.clone())),
         }
         follow(&self.fresh_world(), &told).1.is_none()
+    }
+}
+
+fn world_of(scenario: &Scenario, extension: Option<&Extension>) -> Result<World, ScenarioError> {
+    match extension {
+        Some(extension) => World::extended(scenario.clone(), extension),
+        None => World::new(scenario.clone()),
     }
 }
