@@ -26,6 +26,9 @@ use super::{explain, interrupt, out, pages, slips, switched};
 pub(super) const HOW_TO_COUNT_LAG: &str = "They count if [expect] asks whether clients find every key (S6), \
     and not whether only replication lag loses writes (S6m).";
 
+/// From this number of states on, a verdict mentions the settled start.
+const MANY_STATES: usize = 10_000;
+
 /// Explore all states of worlds, and compare the results with the expected ones. A world is a model of a few
 /// nodes. To check a running cluster, use `slotproof audit`.
 ///
@@ -307,12 +310,16 @@ fn explore(
         method.is_compared = !args.switch.is_empty();
         method.judges_reads = !method.is_compared;
         // A built-in world is known to end, so a hunt would only delay its result.
-        method.hunts =
-            !args.scenarios.is_empty() && Scenario::built_in(&scenario.name).as_ref() != Ok(scenario);
+        method.hunts = is_own(args, scenario);
         Run::new(scenario, &args.without, method, limits, tell)
     });
     out::passed();
     explored
+}
+
+/// Whether the user has written or changed this world.
+fn is_own(args: &Check, scenario: &Scenario) -> bool {
+    !args.scenarios.is_empty() && Scenario::built_in(&scenario.name).as_ref() != Ok(scenario)
 }
 
 fn tell_reduction(reduction: &Reduction) {
@@ -456,6 +463,12 @@ fn tell(run: &Run, args: &Check) {
     }
     if matches!(run.stopped_by, Some(Limit::States | Limit::Time | Limit::Memory)) {
         advise(&run.scenario);
+    }
+    if c.states >= MANY_STATES && is_own(args, &run.scenario) && run.scenario.can_settle() == Ok(true) {
+        out::line(
+            "  The nodes begin as if they had just read their nodes.conf, which multiplies the states. \
+             For a cluster that has been running, write `settled = true` in the first line",
+        );
     }
     run.notes().iter().for_each(|(label, text)| out::line(format_args!("  {label}: {text}")));
     if c.questions.iter().any(|q| q.leaves_out_excused) {

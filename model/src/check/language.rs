@@ -141,6 +141,15 @@ pub fn keys() -> Vec<Key> {
              later one is refused. A file without this key may have the keys of the versions 1 and 2."
         ),
     });
+    keys.push(Key {
+        table: TABLES[0].1,
+        name: "settled".into(),
+        kind: "bool".into(),
+        text: "The cluster has been running for a while: each node has heard its running peers, and each \
+               replica has the report of its master. Without it, the nodes have only read their `nodes.conf`, \
+               and the orders in which they learn the rest multiply the states of a world with replicas."
+            .into(),
+    });
     for (owner, table) in TABLES {
         let head = format!("pub struct {owner} {{\n");
         let body = SOURCE

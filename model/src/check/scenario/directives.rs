@@ -44,6 +44,9 @@ pub struct DirectiveSpec {
     /// they had saved `nodes.conf`. Only Valkey since 9.1 has it, and other nodes ignore the key. The default
     /// is false.
     pub best_effort_saves: Option<bool>,
+    /// These nodes have a settled start, as all nodes have with `settled = true` above the first table. The
+    /// default is false.
+    pub settled: Option<bool>,
     /// A fault budget: how often these nodes together may refuse the key of a MIGRATE, as a target at its
     /// `maxmemory` does. The source keeps the key, and the operator gets an error. Each table has its own budget.
     pub refused_migrates: Option<u8>,
@@ -75,6 +78,19 @@ impl Scenario {
 
     pub(crate) fn validity_factor(&self, node: usize) -> u64 {
         self.directive(node, |it| it.replica_validity_factor).unwrap_or(self.options.replica_validity_factor)
+    }
+
+    /// Returns this world with a settled start, as `settled = true` in its file does. A node for which
+    /// `[[directives]]` has that key keeps its value.
+    #[must_use]
+    pub fn with_settled_start(mut self) -> Self {
+        let nodes = self.nodes.iter().map(|node| node.name.clone()).collect();
+        self.directives.insert(0, DirectiveSpec { nodes, settled: Some(true), ..DirectiveSpec::default() });
+        self
+    }
+
+    pub(crate) fn is_settled(&self, node: usize) -> bool {
+        self.directive(node, |it| it.settled) == Some(true)
     }
 
     pub(crate) fn has_long_pauses(&self, node: usize) -> bool {

@@ -36,6 +36,7 @@ pub(super) struct File<'a> {
     root: Spanned<DeTable<'a>>,
     /// Whether the file says that it has version 1, or has a key that only this version has.
     is_version_1: bool,
+    is_settled: bool,
     test_options: Vec<(Setter, bool)>,
     queues: Option<u8>,
 }
@@ -47,9 +48,19 @@ impl<'a> File<'a> {
             return Err(ScenarioError(format!("a world has at most {MAX_WORLD_BYTES} bytes")));
         }
         let root = DeTable::parse(text).map_err(|e| ScenarioError(language::mistake(text, &e)))?;
-        let mut file = Self { text, root, is_version_1: false, test_options: Vec::new(), queues: None };
+        let mut file = Self {
+            text,
+            root,
+            is_version_1: false,
+            is_settled: false,
+            test_options: Vec::new(),
+            queues: None,
+        };
         let version = file.take_version()?;
         file.check_table(file.root.get_ref())?;
+        if let Some(value) = file.root.get_mut().remove("settled") {
+            file.is_settled = file.flag("settled", &value)?;
+        }
         if version.is_none_or(|version| version == 1) {
             file.is_version_1 = version.is_some();
             file.rename_keys()?;
@@ -66,9 +77,12 @@ impl<'a> File<'a> {
         })
     }
 
-    /// Adds to a scenario what a file of version 1 says and version 2 has no key for.
+    /// Adds to a scenario what a file says and [`Scenario`] has no field for.
     pub(super) fn complete(&self, scenario: &mut Scenario) {
         scenario.spell_out_promises();
+        if self.is_settled {
+            *scenario = scenario.clone().with_settled_start();
+        }
         if !self.is_version_1 {
             return;
         }
@@ -162,9 +176,14 @@ impl<'a> File<'a> {
     }
 
     fn take_flag(&mut self, table: &str, name: &str) -> Result<Option<bool>, ScenarioError> {
-        let Some(value) = self.take(table, name) else { return Ok(None) };
-        let wrong = || self.wrong_at(&value, format!("`{name}` is `true` or `false`"));
-        value.get_ref().as_bool().ok_or_else(wrong).map(Some)
+        self.take(table, name).map(|value| self.flag(name, &value)).transpose()
+    }
+
+    fn flag(&self, name: &str, value: &Spanned<DeValue<'_>>) -> Result<bool, ScenarioError> {
+        value
+            .get_ref()
+            .as_bool()
+            .ok_or_else(|| self.wrong_at(value, format!("`{name}` is `true` or `false`")))
     }
 
     /// Removes a key that only version 1 has, and returns its value.

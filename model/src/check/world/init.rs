@@ -1,5 +1,6 @@
 //! Builds the world of a scenario and its initial states.
 
+mod settled;
 mod shards;
 mod streams;
 
@@ -205,17 +206,18 @@ fn initial(world: &World) -> Result<Vec<WorldState>, ScenarioError> {
         let state = world.contents.intern(node);
         first.nodes[i] = Cell { state, saved, synced: saved, life, ..Cell::default() };
     }
-    for (i, spec) in
-        scenario.nodes.iter().enumerate().filter(|(_, spec)| spec.has_report || world.shape.streams)
-    {
+    for (i, spec) in scenario.nodes.iter().enumerate() {
         let Some(master) = spec.replica_of.as_deref().map(|name| scenario.position(name)).transpose()? else {
             continue;
         };
-        if world.contents.configs[master].rules.replicas_know_open_slots {
+        let is_settled = scenario.is_settled(i) && !spec.down && !scenario.nodes[master].down;
+        let has_report = spec.has_report || world.shape.streams || is_settled;
+        if has_report && world.contents.configs[master].rules.replicas_know_open_slots {
             let report = In::MasterSlots(world.contents.own_slots_of(first.nodes[master].state));
             first.nodes[i].state = world.contents.step(first.actor(i), report).to;
         }
     }
+    world.settle(&mut first);
     if world.shape.ballots {
         for (i, spec) in scenario.nodes.iter().enumerate() {
             let Some(election) = &spec.election else { continue };

@@ -4,6 +4,7 @@ mod bounds;
 mod changed;
 mod classes;
 mod mistakes;
+mod settled;
 mod smaller;
 mod start;
 mod written;
