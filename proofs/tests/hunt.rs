@@ -83,6 +83,19 @@ fn a_hunt_that_finds_nothing_changes_nothing() {
     assert_eq!(found.to_string(), searched(&scenario, 1).to_string());
 }
 
+/// No node is suspected in these runs, so gossip about one changes nothing.
+#[test]
+#[ignore = "slow"]
+fn a_hunted_run_has_no_needless_gossip() {
+    for name in ["H02", "H15", "H16"] {
+        let scenario = six_nodes().into_iter().find(|it| it.name == name).expect("a world");
+        let mut hunt = Hunt::new(&scenario, &[]).expect("a world");
+        let found = hunt.advance(1_000_000, &mut || true);
+        let steps = found[0].story.as_ref().expect("a run").steps().to_string();
+        assert!(steps.contains("broadcast") && !steps.contains("with gossip"), "{steps}");
+    }
+}
+
 #[test]
 fn a_hunt_takes_a_rule_and_properties_of_its_user() {
     struct NoVotes;

@@ -73,7 +73,7 @@ fn path_of(key: &str) -> Result<Vec<String>, ScenarioError> {
     let tables: Vec<&str> = language::explain(key).iter().map(|k| k.table).collect();
     let of = |table: &str| tables.contains(&table);
     match tables.first() {
-        _ if of("a scenario") => Ok(vec![key.into()]),
+        _ if of("a scenario") && !of("[[directives]]") => Ok(vec![key.into()]),
         _ if of("[faults]") => Ok(vec!["faults".into(), key.into()]),
         _ if of("[streams]") => Ok(vec!["streams".into(), key.into()]),
         _ if of("[options]") => Ok(vec!["options".into(), key.into()]),

@@ -64,3 +64,12 @@ fn a_table_overrides_the_key_of_the_world() {
     let mistake = Scenario::parse("like = 'abort-during-ask'\nsettled = 'yes'").expect_err("no flag");
     assert_eq!(mistake.0, "line 2: `settled` is `true` or `false`");
 }
+
+#[test]
+fn a_sweep_overrides_the_key() {
+    for (own, swept, is_settled) in [("false", "true", true), ("true", "false", false)] {
+        let text = format!("like = 'failover-force'\nsettled = {own}");
+        let scenario = Scenario::parse_changed(&text, "settled", swept).expect("a scenario");
+        assert_eq!(scenario.can_settle(), Ok(!is_settled));
+    }
+}
