@@ -34,8 +34,9 @@ fn new_failures(server: &Program, cases: &str, old: &str, new: &str) -> io::Resu
     Ok(worse.map(|(case, outcome)| format!("{case}: {outcome}")).collect())
 }
 
-/// Whether a build undoes a deletion while it takes a move back from a full target. The client of the sweep
-/// rarely hits that moment, so a pause holds the keys at the target until this one has deleted its key.
+/// Whether a build undoes a deletion while it takes a move back. The client of the sweep rarely hits that
+/// moment, so a pause holds the keys at the target until this one has deleted its key. A paused target does not
+/// say that it is full, so an option chooses the way back.
 fn undoes_a_deletion(build: &str) -> io::Result<bool> {
     let cluster = Cluster::start(2, &Program::Redis, &[], false)?;
     cluster.form(2)?;
@@ -44,10 +45,10 @@ fn undoes_a_deletion(build: &str) -> io::Result<bool> {
     target.ask(&format!("CLUSTER SETSLOT 0 IMPORTING {}", source.id()?))?;
     source.ask(&format!("CLUSTER SETSLOT 0 MIGRATING {}", target.id()?))?;
     source.ask(&format!("MIGRATE 127.0.0.1 {} {{06S}}moved 0 60000", target.port))?;
-    target.ask("CONFIG SET maxmemory 1")?;
     target.ask("CLIENT PAUSE 600000 WRITE")?;
     std::thread::scope(|scope| {
-        let fix = scope.spawn(|| run(build, &["cluster", "fix", &source.address(), "--yes"], "", LIMIT));
+        let fix = scope
+            .spawn(|| run(build, &["cluster", "fix", &source.address(), "--yes", "--take-back"], "", LIMIT));
         let is_closed = || Ok(source.ask("CLUSTER NODES")?.text().is_some_and(|it| !it.contains("->-")));
         let deleted =
             cluster.wait("the slot is closed", |_| is_closed()).and_then(|()| source.ask("DEL {06S}moved"));
@@ -91,5 +92,12 @@ fn a_new_refusal_counts_unless_the_old_tool_did_harm() -> io::Result<()> {
     let cases = "--commands del-replica --starts killed-reshard,restarted-master";
     let failures = new_failures(&Program::Redis, cases, &careless, &refusing)?;
     assert_eq!(failures, ["del-replica, killed-reshard: refused, without a change"]);
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs redis-server"]
+fn taking_a_move_back_can_undo_a_deletion() -> io::Result<()> {
+    assert!(undoes_a_deletion(&tool().to_string_lossy())?);
     Ok(())
 }
