@@ -66,22 +66,31 @@ def peers(programs: Programs) -> list[Server]:
     return [programs.valkey, programs.redis, programs.old_redis]
 
 
-def reshard(programs: Programs) -> Blocks:
+def moves(programs: Programs, *task: object) -> str:
     servers = [programs.valkey, programs.redis]
-    sizes = ["--rounds", 1, "--slots", 200, "--against", ",".join(it.command[0] for it in servers)]
+    sizes = ["--rounds", 1, *task, "--against", ",".join(it.command[0] for it in servers)]
     measured = run(programs.tool, "bench", "--reshard", "--json", *sizes).json["rows"]
 
     def cells(row: dict[str, Any], part: str) -> list[str]:
         tool, program = row["tool"][part], row["program"][part]
         return [f"{number(tool)} / {number(program)}", f"{program / tool:.2f}"]
 
+    tasks = len(measured) // len(servers)
     rows = [
-        [servers[at // 2].title, f"{row['slots']} of {row['keys_in_slot']:,}", *cells(row, "command"), *cells(row, "moving")]
+        [servers[at // tasks].title, f"{row['slots']:,} of {row['keys_in_slot']:,}", *cells(row, "command"), *cells(row, "moving")]
         for at, row in enumerate(measured)
     ]
     heading = ["server", "slots of keys", "whole command, s", "times as fast", "while keys move, s", "times as fast"]
     trip = median(row["round_trip_ms"] for row in measured)
-    return {"reshard": f"{table(heading, rows)}\n\nThe round trips took {trip:.2f} ms."}
+    return f"{table(heading, rows)}\n\nThe round trips took {trip:.2f} ms."
+
+
+def reshard(programs: Programs) -> Blocks:
+    return {"reshard": moves(programs, "--slots", 200)}
+
+
+def rebalance(programs: Programs) -> Blocks:
+    return {"rebalance": moves(programs, "--mixed")}
 
 
 def batches(programs: Programs) -> Blocks:

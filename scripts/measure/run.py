@@ -36,10 +36,12 @@ TIMES: dict[str, Subject] = {
     "failover": clusters.failover,
     "plans": clusters.plans,
     "reshard": clusters.reshard,
+    "rebalance": clusters.rebalance,
     "searches": checker.searches,
     "options": checker.options,
     "simulations": checker.simulations,
     "first-commands": suites.first_commands,
+    "install": suites.install,
 }
 COUNTS: dict[str, Subject] = {
     "partial-order": checker.partial_order,

@@ -1,4 +1,4 @@
-"""Counts the results of the long suites, and times the two commands of the README."""
+"""Counts the results of the long suites, and times the first commands of the README."""
 
 import re
 import shlex
@@ -17,17 +17,27 @@ MUTANTS_NOTICED_BY = {
 }
 
 
-def first_commands(_: Programs) -> Blocks:
+def from_fresh_clone(*commands: str, variables: tuple[str, ...] = ()) -> str:
     rows = []
-    for command in ["cargo run -p slotproof -- demo", "cargo test"]:
+    for command in commands:
         # Below this checkout, Cargo would read the configuration of both.
         with tempfile.TemporaryDirectory() as place:
             clone = Path(place)
             run("git", "clone", "--quiet", ROOT, clone)
             run("cargo", "fetch", "--quiet", folder=clone)
-            done = run("env", "-u", "CARGO_TARGET_DIR", *command.split(), folder=clone)
+            done = run("env", "-u", "CARGO_TARGET_DIR", *variables, *command.split(), folder=clone)
         rows.append([f"`{command}`", f"{done.seconds:.0f}", f"{done.processor_seconds:.0f}"])
-    return {"first-commands": table(["from a fresh clone", "seconds", "processor seconds"], rows)}
+    return table(["from a fresh clone", "seconds", "processor seconds"], rows)
+
+
+def first_commands(_: Programs) -> Blocks:
+    return {"first-commands": from_fresh_clone("cargo run -p slotproof -- demo", "cargo test")}
+
+
+def install(_: Programs) -> Blocks:
+    """Leaves the program in target/installed, where it can serve as the --tool of other subjects."""
+    root = f"CARGO_INSTALL_ROOT={ROOT / 'target/installed'}"
+    return {"install": from_fresh_clone("cargo install --locked --path harness", variables=(root,))}
 
 
 def replays(programs: Programs) -> Blocks:
