@@ -11,6 +11,7 @@ mod courier;
 mod data;
 mod earlier;
 mod frame;
+mod free_streams;
 mod jobs;
 mod keys;
 mod lines;
