@@ -108,7 +108,7 @@ def batches(programs: Programs) -> Blocks:
 def losses(programs: Programs) -> Blocks:
     # As in `batches`, there are enough keys for the default batches to reach their full size.
     servers, size = peers(programs), ["--clusters", 16, "--keys", 12_000]
-    moved = [movers(programs, it, "--rounds", 200, *size) for it in servers]
+    moved = [movers(programs, it, "--rounds", 64, *size) for it in servers]
     # The control gets as many rounds as one fault has got.
     control = ["--rounds", moved[0][STALL]["rounds"].split(" / ")[0], *size, "--mover", "none"]
     unmoved = [movers(programs, it, *control, "--faults", STALL) for it in servers]

@@ -87,6 +87,8 @@ pub(super) fn log(cluster: &Cluster) -> io::Result<File> {
 pub(super) enum End {
     /// It had status 0 after this time.
     Done(Duration),
+    /// It had status 3: the tool has finished, and names keys that may be missing or back.
+    InDoubt,
     Failed,
 }
 
@@ -101,7 +103,11 @@ impl Running {
     /// Returns how it has ended, if it has.
     pub(super) fn end(&mut self) -> io::Result<Option<End>> {
         if let (None, Some(status)) = (self.end, self.process.try_wait()?) {
-            self.end = Some(if status.success() { End::Done(self.begun.elapsed()) } else { End::Failed });
+            self.end = Some(match status.code() {
+                Some(0) => End::Done(self.begun.elapsed()),
+                Some(3) => End::InDoubt,
+                _ => End::Failed,
+            });
         }
         Ok(self.end)
     }

@@ -223,7 +223,7 @@ impl Round<'_> {
                     return Ok(is_done.then_some(point));
                 }
             };
-            if seen.is_some() || end == Some(End::Failed) || Instant::now() > until {
+            if seen.is_some() || matches!(end, Some(End::InDoubt | End::Failed)) || Instant::now() > until {
                 return Ok(seen);
             }
             if end.is_some() {
@@ -267,7 +267,10 @@ impl Round<'_> {
         for args in REPAIRS {
             self.outcome.repairs += 1;
             let end = self.start("fix", args)?.wait(END_LIMIT)?;
-            if matches!(end, Some(End::Done(_))) && self.settle() && nodes::is_closed(self.cluster)? {
+            if matches!(end, Some(End::Done(_) | End::InDoubt))
+                && self.settle()
+                && nodes::is_closed(self.cluster)?
+            {
                 return Ok(());
             }
         }

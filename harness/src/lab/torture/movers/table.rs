@@ -39,6 +39,7 @@ impl fmt::Display for Outcome {
         match (&self.error, self.end) {
             (Some(error), _) => return write!(f, "; no result: {error}"),
             (_, Some(End::Done(_))) => write!(f, "; status 0")?,
+            (_, Some(End::InDoubt)) => write!(f, "; status 3")?,
             _ => write!(f, "; failed")?,
         }
         write!(f, "; runs of fix: {}", self.repairs)?;
