@@ -25,11 +25,18 @@ pub(super) struct Courier {
     pub(super) key: usize,
     /// Whether the source has given up although the request may still arrive.
     pub(super) is_late: bool,
-    /// The port that the source believes to be its target, and the connections that arrive there.
-    proxy: (Proxy, Receiver<TcpStream>),
+    /// `None` for a request that the source has sent again.
+    call: Option<Call>,
     source: Option<Connection>,
     requests: Vec<Vec<Vec<u8>>>,
     replies: Vec<Value>,
+}
+
+/// The command that the source executes.
+#[derive(Debug)]
+struct Call {
+    /// The port that the source believes to be its target, and the connections that arrive there.
+    proxy: (Proxy, Receiver<TcpStream>),
     /// The reply of the source to the operator.
     result: Receiver<io::Result<Value>>,
 }
@@ -61,11 +68,24 @@ impl Courier {
             let _ = done.send(operator.read());
         });
         let (source, requests, replies) = (None, Vec::new(), Vec::new());
-        let mut courier = Self { from, to, key, is_late: false, proxy, source, requests, replies, result };
+        let mut courier = Self {
+            from,
+            to,
+            key,
+            is_late: false,
+            call: Some(Call { proxy, result }),
+            source,
+            requests,
+            replies,
+        };
         Ok(match courier.accept()? {
             None => Ok(courier),
             Some(answer) => Err(answer),
         })
+    }
+
+    fn call(&self) -> io::Result<&Call> {
+        self.call.as_ref().ok_or_else(|| io::Error::other("the source does not wait for this request"))
     }
 
     /// Receives a request of the source. If the source sends none, returns its reply to the
@@ -73,12 +93,12 @@ impl Courier {
     fn accept(&mut self) -> io::Result<Option<Value>> {
         let until = Instant::now() + PATIENCE;
         let stream = loop {
-            match self.proxy.1.try_recv() {
+            match self.call()?.proxy.1.try_recv() {
                 Ok(stream) => break stream,
                 Err(_) if Instant::now() < until => {}
                 Err(_) => return Err(io::ErrorKind::TimedOut.into()),
             }
-            match self.result.recv_timeout(Duration::from_millis(2)) {
+            match self.call()?.result.recv_timeout(Duration::from_millis(2)) {
                 Ok(answer) => return answer.map(Some),
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(e) => return Err(io::Error::other(e)),
@@ -115,12 +135,12 @@ impl Courier {
         if let Some(source) = &mut self.source {
             self.replies.iter().try_for_each(|reply| source.answer(reply))?;
         }
-        self.result.recv_timeout(PATIENCE).map_err(io::Error::other)?
+        self.call()?.result.recv_timeout(PATIENCE).map_err(io::Error::other)?
     }
 
     /// Waits until the source gives up, because it has received no answer in time.
     pub(super) fn gives_up(&mut self) -> io::Result<()> {
-        self.result.recv_timeout(PATIENCE).map_err(io::Error::other)??;
+        self.call()?.result.recv_timeout(PATIENCE).map_err(io::Error::other)??;
         (self.source, self.is_late) = (None, true);
         Ok(())
     }
@@ -134,11 +154,14 @@ impl Courier {
         self.to != ended || !self.replies.is_empty()
     }
 
-    /// Closes the connection to the source, which then gives up or tries once more.
-    pub(super) fn breaks(&mut self) -> io::Result<()> {
+    /// Closes the connection to the source, which then gives up or tries once more. In the second case it
+    /// returns the first request, if that may still arrive.
+    pub(super) fn breaks(&mut self) -> io::Result<Option<Self>> {
+        let (requests, was_executed) = (self.requests.clone(), !self.replies.is_empty());
         self.source = None;
         self.is_late = self.accept()?.is_some();
-        Ok(())
+        let first = Self { is_late: true, call: None, source: None, requests, replies: Vec::new(), ..*self };
+        Ok((!self.is_late && !was_executed).then_some(first))
     }
 }
 

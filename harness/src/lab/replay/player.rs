@@ -85,6 +85,7 @@ impl<'a> Player<'a> {
         self.write_old_heartbeats(n)?;
         if self.stage.data.is_none() {
             self.cut_streams(n)?;
+            self.note_early_values(n);
         }
         time::note_reports(self, n);
         time::holds_back(self, n)?;
@@ -244,7 +245,12 @@ impl<'a> Player<'a> {
             Deed::BreaksOff { from, to, key, timed_out } => {
                 let at = self.courier((*from, *to, *key), false)?;
                 let courier = &mut self.couriers[at];
-                if *timed_out { courier.gives_up()? } else { courier.breaks()? }
+                if *timed_out {
+                    courier.gives_up()?;
+                } else {
+                    let first = courier.breaks()?;
+                    self.couriers.extend(first);
+                }
             }
             Deed::Changes { at, key, writes, asking } => self.change(n, *at, *key, *writes, *asking)?,
             Deed::SentOn { at, key, asking, to: Some(to) } => self.sent_on(*at, *key, *asking, *to)?,
@@ -286,6 +292,7 @@ impl<'a> Player<'a> {
                 self.stage.bus.fail(*node, *subject, teller)?;
             }
             Deed::Connects { node, to } => self.connect(n, *node, *to)?,
+            Deed::Copies { node } if self.stage.data.is_none() => self.copy_in_full(n, *node)?,
             Deed::HasAllData { node } | Deed::Copies { node } => self.copies(n, *node)?,
             Deed::Nothing => self.act_on_data(n)?,
             Deed::SentOn { to: None, .. } => {}

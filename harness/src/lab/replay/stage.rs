@@ -1,6 +1,7 @@
 //! Starts real nodes in the initial state of a world.
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -56,6 +57,8 @@ pub(super) struct Stage<'a> {
     pub(super) keys: Vec<String>,
     /// The digest of the latest value of each key. After an excused loss there may be several.
     pub(super) latest: Vec<Vec<String>>,
+    /// The replicas that may have a value of a key from their stream before the story copies it, each with that key.
+    pub(super) early_values: BTreeSet<(usize, usize)>,
 }
 
 impl<'a> Stage<'a> {
@@ -155,6 +158,7 @@ impl<'a> Stage<'a> {
             held_crons: RefCell::default(),
             keys,
             latest,
+            early_values: BTreeSet::new(),
         })
     }
 
@@ -437,7 +441,11 @@ impl<'a> Stage<'a> {
             for (key, digest) in digests.iter().enumerate().filter(|_| !is_loading) {
                 let copies = self.world.copies(state, key);
                 let found = reading::worth(digest.as_ref(), &self.latest[key], copies[node]);
-                if found != copies[node] && !self.is_ahead(state, node, |master| found == copies[master]) {
+                let is_early = found.is_some()
+                    && self.master_of(state, node).is_some()
+                    && self.early_values.contains(&(node, key));
+                let is_ahead = is_early || self.is_ahead(state, node, |master| found == copies[master]);
+                if found != copies[node] && !is_ahead {
                     let key = &names.scenario.keys[key].name;
                     all.push(format!("{name} has {} of {key}, and not {}", copy(found), copy(copies[node])));
                 }
