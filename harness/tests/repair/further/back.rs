@@ -93,7 +93,11 @@ fn beside_client<T>(cluster: &Cluster, request: &[&str], work: impl FnOnce() -> 
     let (mut client, has_ended) = (cluster.nodes[0].connect()?, AtomicBool::new(false));
     client.call(request)?;
     std::thread::scope(|scope| {
-        scope.spawn(|| while !has_ended.load(Ordering::Relaxed) && client.call(request).is_ok() {});
+        scope.spawn(|| {
+            while !has_ended.load(Ordering::Relaxed) && client.call(request).is_ok() {
+                std::hint::spin_loop();
+            }
+        });
         let ended = work();
         has_ended.store(true, Ordering::Relaxed);
         Ok(ended)

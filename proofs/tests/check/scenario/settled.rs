@@ -67,9 +67,14 @@ fn a_table_overrides_the_key_of_the_world() {
 
 #[test]
 fn a_sweep_overrides_the_key() {
-    for (own, swept, is_settled) in [("false", "true", true), ("true", "false", false)] {
-        let text = format!("like = 'failover-force'\nsettled = {own}");
-        let scenario = Scenario::parse_changed(&text, "settled", swept).expect("a scenario");
-        assert_eq!(scenario.can_settle(), Ok(!is_settled));
+    let text = |settled: &str| format!("like = 'failover-force'\nrules = 'redis_8'\nsettled = {settled}");
+    let start = |scenario: Result<Scenario, _>| {
+        let world = world(scenario.expect("a scenario"));
+        world.node_states(&world.init_states()[0])
+    };
+    for (own, swept) in [("false", "true"), ("true", "false")] {
+        let changed = start(Scenario::parse_changed(&text(own), "settled", swept));
+        assert_eq!(changed, start(Scenario::parse(&text(swept))));
+        assert_ne!(changed, start(Scenario::parse(&text(own))));
     }
 }
