@@ -134,7 +134,7 @@ const INNER_LAYERS: &[Layers] = &[
         // of `store` put the steps together, and some of `verdict` take part in them.
         order: "state store shell extension verdict/ballots verdict/tried < names \
                 < events reduce sample store/successors store/direct store/travel store/search verdict/moment \
-                < verdict story < hunt init",
+                < verdict story < hunt init sets",
         exceptions: &[
             // An edit reads the numbers of links, which stand beside their steps.
             "check/world/store/edit.rs -> events",

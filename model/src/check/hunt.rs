@@ -7,7 +7,7 @@
 //! **A hunt is a sample: if it finds nothing, it shows nothing.** It has fixed seeds and reads no clock.
 //! Its worlds are its own, so it changes neither the states of a search nor what that has tried.
 
-use super::explore::Verdict;
+use super::explore::{Report, Verdict};
 use super::questions::Asks;
 use super::random::Random;
 use super::retrace::{Told, ToldStep, follow};
@@ -104,21 +104,43 @@ impl Hunt {
 
     /// Adds the runs that a search of the world lacks to its findings, and returns their names.
     pub fn add_to(self, findings: &mut Findings) -> Vec<String> {
-        let mut added: Vec<String> = Vec::new();
-        for result in findings.results.iter_mut().filter(|it| it.standing != Standing::Found) {
-            let Some(found) = self.found.iter().find(|it| it.name == result.name) else { continue };
-            *result = found.clone();
-            // The search may have found a shorter run for the other property.
-            result.same_run_as.take_if(|other| !added.contains(other));
-            added.push(result.name.clone());
-            findings.not_violated.retain(|name| *name != result.name);
-            findings.not_tried.retain(|text| *text != Findings::unreached(&result.name));
-            if result.asks != Some(Asks::Reach) || !result.is_expected {
-                findings.violations.extend(result.story.clone());
-                findings.verdict = Verdict::Violated;
+        let is_lacking =
+            |it: &&Judged| findings.result(&it.name).is_some_and(|it| it.standing != Standing::Found);
+        let lacking = Vec::from_iter(self.found.iter().filter(is_lacking).cloned());
+        findings.take_runs(&lacking)
+    }
+
+    /// Replaces the runs that a search of [a reduced world](Scenario::reduced) has found by runs of this hunt's
+    /// world. `shortest` has the results of an unfinished search of that one, whose runs are preferred.
+    /// Returns false, and changes nothing, if it can't repeat some run.
+    #[doc(hidden)]
+    pub fn adopt(
+        &self,
+        search: (&World, &Report<World>),
+        findings: &mut Findings,
+        shortest: &[Judged],
+    ) -> bool {
+        let is_telling = |it: &Judged| {
+            !it.lacks_election
+                || findings.result(&it.name).is_none_or(|it| it.lacks_election || it.story.is_none())
+        };
+        let mut runs =
+            Vec::from_iter(shortest.iter().filter(|it| it.story.is_some() && is_telling(it)).cloned());
+        let found = findings.results.iter().filter(|it| it.story.is_some()).map(|it| it.name.clone());
+        let mut open = Vec::from_iter(found.filter(|name| runs.iter().all(|it| it.name != *name)));
+        let walks = Walks::new(self.fresh_world());
+        while let Some(name) = open.first() {
+            let imitated = walks.imitate(search, name, &open).unwrap_or_default();
+            let mut more = Vec::from_iter(imitated.into_iter().filter(|it| self.is_confirmed(it)));
+            if more.iter().all(|it| it.name != *name) {
+                let Some(hunted) = self.found.iter().find(|it| it.name == *name) else { return false };
+                more = vec![Judged { same_run_as: None, ..hunted.clone() }];
             }
+            open.retain(|name| more.iter().all(|it| it.name != *name));
+            runs.append(&mut more);
         }
-        added
+        findings.take_runs(&runs);
+        true
     }
 
     fn fresh_world(&self) -> World {
@@ -137,6 +159,29 @@ impl Hunt {
             None => told.properties.push((result.name.clone(), story.complaint.clone())),
         }
         follow(&self.fresh_world(), &told).1.is_none()
+    }
+}
+
+impl Findings {
+    /// Puts these results with runs in the place of the own ones, and returns their names.
+    fn take_runs(&mut self, runs: &[Judged]) -> Vec<String> {
+        let mut taken: Vec<String> = Vec::new();
+        for result in &mut self.results {
+            let Some(found) = runs.iter().find(|it| it.name == result.name) else { continue };
+            *result = found.clone();
+            // The other property may have kept a shorter run.
+            let is_same = |other: &Judged| other.steps == found.steps && taken.contains(&other.name);
+            result.same_run_as.take_if(|name| !runs.iter().any(|it| it.name == *name && is_same(it)));
+            taken.push(result.name.clone());
+            self.not_violated.retain(|name| *name != result.name);
+            self.not_tried.retain(|text| *text != Self::unreached(&result.name));
+            self.violations.retain(|story| story.property != result.name);
+            if result.asks != Some(Asks::Reach) || !result.is_expected {
+                self.violations.extend(result.story.clone());
+                self.verdict = Verdict::Violated;
+            }
+        }
+        taken
     }
 }
 

@@ -5,8 +5,7 @@ use super::host::{Host, Keys, Process};
 use crate::check::questions::Condition;
 use crate::check::scenario::Conduct;
 use crate::route::{RequestKind, Route, RouteTable};
-use crate::state::NodeState;
-use crate::types::id::NodeId;
+use crate::types::id::{Epoch, NodeId};
 use crate::types::slot::Slot;
 
 pub(crate) const WRITE: RequestKind =
@@ -43,11 +42,16 @@ pub(crate) trait Serving<K: Keys>: Host<K> {
             && self.route(s, node, key, WRITE) == Route::Serve
     }
 
+    /// Returns the config epoch of a node, if it claims a slot for itself.
+    fn claim(&self, s: &Self::State, node: usize, slot: Slot) -> Option<Epoch> {
+        let core = self.core(s, node);
+        Some(core.owner(slot).filter(|it| it.id == core.me())?.config_epoch)
+    }
+
     /// Returns the legitimate node for a slot. Of the running and paused nodes that claim the slot for
     /// themselves, it is the one with the greatest config epoch.
     fn legitimate(&self, s: &Self::State, slot: Slot) -> Option<usize> {
-        let claim = |core: &NodeState| Some(core.owner(slot).filter(|it| it.id == core.me())?.config_epoch);
-        let claims = (0..self.node_count(s)).filter_map(|node| Some((claim(self.core(s, node))?, node)));
+        let claims = (0..self.node_count(s)).filter_map(|node| Some((self.claim(s, node, slot)?, node)));
         let lives = |node| matches!(self.process(s, node), Process::Runs | Process::Silent);
         claims.filter(|(_, node)| lives(*node)).max().map(|(_, node)| node)
     }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use stateright::Model;
 
+use super::explorer::OnProgress;
 use super::journal::{Identity, Start};
 use super::report::{Bottoms, Counterexample, Finding, Outcome, Path, PathStep, Report};
 use super::search::{STATES, STOPPED};
@@ -221,6 +222,11 @@ impl<'a, 'r, M: Travels + 'static> Repeated<'a, 'r, M> {
     ) -> Self {
         let runs = Runs { resources, identity, saved: 0 };
         Self { properties: explorer.properties.drain(..).map(Arc::new).collect(), explorer, runs }
+    }
+
+    /// Returns the properties and the callback for progress, for a search of another kind.
+    pub(in crate::check) fn settings(&mut self) -> (&[Arc<Property<M>>], &mut OnProgress<'a>) {
+        (&self.properties, &mut self.explorer.on_progress)
     }
 
     /// Explores the model as it is.

@@ -14,7 +14,7 @@ use super::spread::Peers;
 use super::storage::Budget;
 use super::{Division, Explorable, Mesh, Property, Report, Shortage, Spread, Storage, Travels};
 
-type OnProgress<'a> = Box<dyn FnMut(&Progress) -> ControlFlow<()> + 'a>;
+pub(in crate::check) type OnProgress<'a> = Box<dyn FnMut(&Progress) -> ControlFlow<()> + 'a>;
 type OnViolation<'a> = Box<dyn FnMut(&str, usize) + 'a>;
 
 /// What a search may use. By default this is one thread, and no disk. All fields combine.

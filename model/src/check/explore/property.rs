@@ -6,6 +6,7 @@ use std::sync::Arc;
 use stateright::Model;
 
 type StateTest<M> = Box<dyn Fn(&M, &<M as Model>::State) -> bool + Send + Sync>;
+type NodeTest<M> = Box<dyn Fn(&M, &<M as Model>::State, usize) -> bool + Send + Sync>;
 pub(super) type StepTest<M> =
     Box<dyn Fn(&M, &<M as Model>::State, &<M as Model>::Action, &<M as Model>::State) -> bool + Send + Sync>;
 
@@ -14,9 +15,11 @@ pub struct Property<M: Model> {
     pub(super) name: String,
     pub(crate) test: Test<M>,
     /// For a property of steps: the bits of [`super::Successor::suspect`] that it has to judge.
-    pub(super) judges: u8,
+    pub(crate) judges: u8,
     pub(crate) is_harmless: bool,
     pub(super) reads_second_part: bool,
+    /// For a property of states that holds if it holds at each node: the test at one node.
+    pub(crate) at_node: Option<NodeTest<M>>,
 }
 
 pub(crate) enum Test<M: Model> {
@@ -48,6 +51,7 @@ impl<M: Model> Property<M> {
             judges: u8::MAX,
             is_harmless: false,
             reads_second_part: true,
+            at_node: None,
         }
     }
 
@@ -63,6 +67,7 @@ impl<M: Model> Property<M> {
             judges: u8::MAX,
             is_harmless: false,
             reads_second_part: true,
+            at_node: None,
         }
     }
 
@@ -86,6 +91,7 @@ impl<M: Model> Property<M> {
             judges: u8::MAX,
             is_harmless: false,
             reads_second_part: true,
+            at_node: None,
         }
     }
 
@@ -100,6 +106,15 @@ impl<M: Model> Property<M> {
     /// may then judge one state for all that share this part.
     pub(crate) fn of_first_part(self) -> Self {
         Self { reads_second_part: false, ..self }
+    }
+
+    /// Says that a property of all states holds if this test does at each node. A search of sets then need not
+    /// combine the states of all nodes.
+    pub(crate) fn at_each_node(
+        self,
+        test: impl Fn(&M, &M::State, usize) -> bool + Send + Sync + 'static,
+    ) -> Self {
+        Self { at_node: Some(Box::new(test)), ..self }
     }
 
     /// Returns this property for a model that contains its own.

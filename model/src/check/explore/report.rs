@@ -77,6 +77,19 @@ pub struct Bottoms<M: Explorable> {
     pub unjudged: usize,
 }
 
+impl<M: Explorable> Bottoms<M> {
+    pub(crate) fn none() -> Self {
+        Self {
+            quiescent: 0,
+            stuck: 0,
+            nearest_stuck: None,
+            larger: Vec::new(),
+            larger_left_out: 0,
+            unjudged: 0,
+        }
+    }
+}
+
 /// A bottom component that has several states.
 pub struct LargerBottom<M: Explorable> {
     /// The number of its states.

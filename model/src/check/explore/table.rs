@@ -125,6 +125,11 @@ impl<K: Eq + Hash, V, H: Hasher + Default> Table<K, V, H> {
         number
     }
 
+    /// Returns the number of a key's entry, if there is one.
+    pub(in crate::check) fn find(&self, key: &K) -> Option<u32> {
+        self.search(key, self.hasher.hash_one(key))
+    }
+
     /// Removes the entries whose numbers `keep` refuses. Later entries get these numbers, and until then
     /// [`Self::entries`] must not be called.
     pub(super) fn retain(&mut self, keep: impl Fn(u32) -> bool) {
@@ -256,10 +261,12 @@ impl Hasher for Mix {
         }
     }
 
+    #[inline]
     fn write_u32(&mut self, n: u32) {
         self.write_u64(n.into());
     }
 
+    #[inline]
     fn write_u64(&mut self, n: u64) {
         self.0 = (self.0.rotate_left(5) ^ n).wrapping_mul(0x517c_c1b7_2722_0a95);
     }
@@ -282,7 +289,7 @@ mod tests {
     }
 
     fn find(table: &Table<u64, u64, Mix>, key: u64) -> Option<u32> {
-        table.search(&key, table.hasher.hash_one(key))
+        table.find(&key)
     }
 
     #[test]

@@ -39,7 +39,7 @@ impl Scenario {
 
     /// Returns the steps of all scripts that act on a node. It reads no `wait`: a condition is checked
     /// against the fault budgets, and these are checked against the steps.
-    pub(super) fn all_steps(&self) -> impl Iterator<Item = ScriptStep> {
+    pub(crate) fn all_steps(&self) -> impl Iterator<Item = ScriptStep> {
         let lines = self.all_lines().filter(|line| self.awaited(line).is_none());
         lines.filter_map(|line| self.script(std::slice::from_ref(line)).ok()).flatten()
     }

@@ -270,7 +270,7 @@ impl Scenario {
     }
 
     /// Whether a node may start again.
-    pub(super) fn restarts(&self) -> bool {
+    pub(crate) fn restarts(&self) -> bool {
         self.given_faults().any(|kind| kind.row().end == Some(End::Restarts))
             || self.nodes_told_to(ProcessCommand::Start) != 0
     }

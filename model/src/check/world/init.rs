@@ -1,5 +1,6 @@
 //! Builds the world of a scenario and its initial states.
 
+mod reduced;
 mod settled;
 mod shards;
 mod streams;

@@ -20,6 +20,7 @@ mod init;
 mod names;
 mod reduce;
 mod sample;
+mod sets;
 mod shell;
 mod state;
 mod store;
@@ -40,9 +41,10 @@ use super::scenario::{
 };
 use crate::input::Timer;
 
-pub use extension::{ClusterStep, Extension};
+pub use extension::{ClusterStep, Extension, Reads};
 pub(super) use hunt::Walks;
 pub use reduce::order::{PartialOrder, Reduction};
+pub use sets::Unfinished;
 pub(crate) use shell::node_id;
 use shell::{In, Outcome, Pick, Sent};
 pub use state::WorldState;
@@ -291,6 +293,45 @@ pub(crate) enum Move {
     },
 }
 
+/// A part of the steps that need no message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Section {
+    /// It has no steps, and only notes which properties a state puts to the test.
+    Premises,
+    Pings,
+    Addresses,
+    Invitations,
+    Nodes,
+    Jobs,
+    Operators,
+    Transfers,
+    Clients,
+    FaultsOfNodes,
+    OtherFaults,
+}
+
+impl Section {
+    /// All sections, in the order of the steps.
+    const ALL: [Self; 11] = [
+        Self::Premises,
+        Self::Pings,
+        Self::Addresses,
+        Self::Invitations,
+        Self::Nodes,
+        Self::Jobs,
+        Self::Operators,
+        Self::Transfers,
+        Self::Clients,
+        Self::FaultsOfNodes,
+        Self::OtherFaults,
+    ];
+
+    /// Whether each of its steps belongs to one node, and is found only for [`Events::nodes`].
+    fn is_of_nodes(self) -> bool {
+        matches!(self, Self::Nodes | Self::Clients | Self::FaultsOfNodes)
+    }
+}
+
 /// The name of the bound that is reported if steps were left out ([`World::without`]).
 pub const LEFT_OUT: &str = "steps that were left out";
 
@@ -368,25 +409,30 @@ impl World {
 
     /// Finds all steps that do not deliver or lose a queued message, except for heartbeats.
     fn own_moves(&self, s: &Rest, steps: &mut Events<'_>) {
-        self.test_liveness(s);
-        if self.shape.pings {
-            self.unanswered(s, steps);
+        Section::ALL.into_iter().for_each(|section| self.moves_in(section, s, steps));
+    }
+
+    #[inline]
+    fn moves_in(&self, section: Section, s: &Rest, steps: &mut Events<'_>) {
+        match section {
+            Section::Premises => self.test_liveness(s),
+            Section::Pings if self.shape.pings => self.unanswered(s, steps),
+            Section::Addresses => self.wrong_addresses(s, steps),
+            Section::Invitations => self.invitations(s, steps),
+            Section::Nodes => self.node_moves(s, steps),
+            Section::Jobs if self.shape.jobs => self.job_moves(s, steps),
+            Section::Operators => self.in_turn(s, steps, Self::operator_moves),
+            Section::Transfers => (0..s.transfers.len()).for_each(|n| self.transfer_moves(s, n, steps)),
+            Section::Clients => self.in_turn(s, steps, Self::client_moves),
+            Section::FaultsOfNodes if self.shape.faults => self.in_turn(s, steps, Self::faults_of_nodes),
+            Section::OtherFaults if self.shape.faults => self.in_turn(s, steps, Self::other_faults),
+            Section::Pings | Section::Jobs | Section::FaultsOfNodes | Section::OtherFaults => {}
         }
-        self.wrong_addresses(s, steps);
-        self.invitations(s, steps);
-        self.node_moves(s, steps);
-        if self.shape.jobs {
-            self.job_moves(s, steps);
-        }
-        self.in_turn(s, steps, Self::operator_moves);
-        (0..s.transfers.len()).for_each(|n| self.transfer_moves(s, n, steps));
-        self.in_turn(s, steps, Self::client_moves);
-        self.in_turn(s, steps, Self::fault_moves);
     }
 
     /// Finds the steps of nodes: timers, suspicion, connections of handshakes, and postponed work.
     fn node_moves(&self, s: &Rest, steps: &mut Events<'_>) {
-        for node in (0..self.shape.nodes).filter(|&n| s.runs(n)) {
+        for node in steps.nodes.clone().filter(|&n| s.runs(n)) {
             let cell = s.nodes[node];
             let facts = self.contents.facts(cell.state);
             let at = node as u8;

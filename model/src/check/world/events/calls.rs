@@ -17,6 +17,7 @@ use crate::check::world::shell::jobs::ForJobs;
 use crate::check::world::shell::{In, Outcome, position_of};
 use crate::check::world::state::{Life, Rest};
 use crate::check::world::store::edit::{Next, Only};
+use crate::check::world::store::reads::Reading;
 use crate::check::world::store::successors::Events;
 use crate::check::world::store::traffic::Given;
 use crate::check::world::{Move, World, node_id};
@@ -163,7 +164,8 @@ impl World {
     }
 
     pub(crate) fn records(&self, s: &Rest, node: usize) -> &[Handover] {
-        self.contents.facts(s.nodes[node].state).state.handovers()
+        let (contents, id) = (&self.contents, s.nodes[node].state);
+        if contents.outline(id).has_records { contents.facts(id).state.handovers() } else { &[] }
     }
 
     /// Returns the calls that a node may send now: its requests, and its answers to those of other nodes.
@@ -242,6 +244,7 @@ impl World {
     /// Returns the outcomes that a node may tell the voters, as far as they can arrive now. Only a leader
     /// tells all voters. Here any node that knows the outcome may.
     fn outcomes<'a>(&'a self, s: &'a Rest, from: usize) -> impl Iterator<Item = Given> {
+        self.contents.watch.note(s.nodes[from].state, Reading::All);
         let told = self.contents.outcomes.answer(s.nodes[from].state, |_| {
             let mut all = Vec::new();
             for record in self.records(s, from) {

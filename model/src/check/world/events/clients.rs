@@ -48,6 +48,9 @@ impl World {
 
     /// Finds the steps in which a request arrives. A redirected client that is not served may give up.
     fn request_moves(&self, s: &Rest, client: usize, request: Request, steps: &mut Events<'_>) {
+        if !steps.nodes.contains(&request.node) {
+            return;
+        }
         let (who, is_new) = (&self.clients[client], s.redirects[client].is_none());
         let mut add = |mut next: Next, op, redirect| {
             next.redirects[client] = redirect;
@@ -112,7 +115,7 @@ impl World {
     /// Whether a master has imported a key of which a replica of another master still has a copy. If that replica
     /// is promoted, a deletion here is undone, although the master that has acknowledged it has not failed.
     fn is_left_at_replica(&self, s: &Rest, at: usize, key: usize) -> bool {
-        let follows = |node: usize| self.contents.facts(s.nodes[node].state).replica_of.map(usize::from);
+        let follows = |node: usize| self.contents.outline(s.nodes[node].state).replica_of.map(usize::from);
         let keeps = |node: usize| self.has_key(s, node, key) && follows(node).is_some_and(|it| it != at);
         let is_deleted_again = s.keys[key].confirmed && !s.keys[key].written;
         (self.has_key(s, at, key) || is_deleted_again)

@@ -8,6 +8,7 @@ use crate::check::scenario::{Account, FaultKind, Incident, link_bit};
 use crate::check::world::shell::In;
 use crate::check::world::state::{Disk, Life, OperatorPhase, Rest, Stage};
 use crate::check::world::store::edit::{Bound, Next, Only, Removal};
+use crate::check::world::store::reads::Reading;
 use crate::check::world::store::successors::Events;
 use crate::check::world::{Doing, Move, World};
 use crate::shard::admission::Admission;
@@ -16,11 +17,8 @@ use crate::shard::admission::Admission;
 pub(crate) const OVER: u8 = 1;
 
 impl World {
-    pub(crate) fn fault_moves(&self, s: &Rest, steps: &mut Events<'_>) {
-        if !self.shape.faults {
-            return;
-        }
-        for node in 0..self.shape.nodes {
+    pub(crate) fn faults_of_nodes(&self, s: &Rest, steps: &mut Events<'_>) {
+        for node in steps.nodes.clone() {
             match s.nodes[node].life {
                 Life::Up => {
                     for kind in [FaultKind::Crash, FaultKind::Power, FaultKind::Absence, FaultKind::Death] {
@@ -62,6 +60,9 @@ impl World {
             self.room_again(s, node, steps);
             self.cuts(s, node, steps);
         }
+    }
+
+    pub(crate) fn other_faults(&self, s: &Rest, steps: &mut Events<'_>) {
         self.link_cuts(s, steps);
         self.group_faults(s, steps);
         self.resets(s, steps);
@@ -170,6 +171,7 @@ impl World {
         base.departed().for_each(|it| it.note_end(node));
         self.drop_waiting_setslots(base, node);
         let cell = &mut base.nodes[node];
+        self.contents.watch.note(from.nodes[node].state, Reading::All);
         if kind == FaultKind::Power {
             cell.saved = cell.synced;
         } else {

@@ -67,7 +67,7 @@ impl World {
             Reply::Import(key) | Reply::Ask(key) => s.keys[key].memory[replica] == s.keys[key].memory[master],
             Reply::SetSlot(announcement) => {
                 let state = s.nodes[replica].state;
-                let follows = self.contents.facts(state).replica_of.map(usize::from) == Some(master);
+                let follows = self.contents.outline(state).replica_of.map(usize::from) == Some(master);
                 follows && !self.contents.step(s.actor(replica), announcement).changes(state)
             }
         }
@@ -107,7 +107,7 @@ impl World {
 
     /// Returns whether a replica may keep its master waiting beyond the time limit now.
     fn is_slow(&self, s: &Rest, replica: usize) -> bool {
-        let master = self.contents.facts(s.nodes[replica].state).replica_of;
+        let master = self.contents.outline(s.nodes[replica].state).replica_of;
         s.nodes[replica].life != Life::Up && self.can_be_slow(replica)
             || self.shape.streams && !self.stream_flows(s, replica)
             || master.is_some_and(|master| self.is_split(s, replica, master.into()))

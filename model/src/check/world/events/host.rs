@@ -49,8 +49,9 @@ impl Host<Labels> for World {
 
     fn table(&self, s: &Rest, node: usize) -> Saved {
         let cell = s.nodes[node];
-        let current = || self.contents.saved_of(self.contents.facts(cell.state));
-        Saved::clone(self.contents.saved.get(if cell.life.has_ended() { cell.saved } else { current() }))
+        let facts = self.contents.facts(cell.state);
+        let saved = if cell.life.has_ended() { cell.saved } else { self.contents.saved_of(facts) };
+        Saved::clone(self.contents.saved.get(saved))
     }
 
     fn process(&self, s: &Rest, node: usize) -> Process {

@@ -14,7 +14,7 @@ impl World {
     /// those are sent that the peer would accept now. One of them at most is on its way.
     pub(crate) fn invitations(&self, s: &Rest, steps: &mut Events<'_>) {
         let knows =
-            |node: usize, peer: usize| self.contents.facts(s.nodes[node].state).knows >> peer & 1 == 1;
+            |node: usize, peer: usize| self.contents.outline(s.nodes[node].state).knows >> peer & 1 == 1;
         let inviting = (0..self.shape.nodes).filter(|&n| self.contents.configs[n].rules.sends_invitations());
         for node in inviting.filter(|&n| s.runs(n)) {
             for peer in (0..self.shape.nodes).filter(|&peer| knows(node, peer) && !knows(peer, node)) {

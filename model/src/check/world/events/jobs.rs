@@ -155,7 +155,8 @@ impl World {
     }
 
     pub(crate) fn jobs_at(&self, s: &Rest, node: usize) -> &[Job] {
-        self.contents.facts(s.nodes[node].state).state.jobs()
+        let (contents, id) = (&self.contents, s.nodes[node].state);
+        if contents.outline(id).has_jobs { contents.facts(id).state.jobs() } else { &[] }
     }
 
     /// Returns the source and the target of the job that has opened a connection.
@@ -209,7 +210,7 @@ impl World {
             return steps.add(Move::Job(step), kind, &mut next);
         };
         let outcome = self.contents.step(next.actor(node), input);
-        if self.contents.facts(outcome.to).own & !self.contents.facts(next.nodes[node].state).own != 0 {
+        if self.contents.outline(outcome.to).own & !self.contents.outline(next.nodes[node].state).own != 0 {
             self.tried.slots_handed_over();
         }
         self.apply(next, node, outcome, (Move::Job(step), kind), steps);

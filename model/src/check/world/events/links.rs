@@ -75,7 +75,7 @@ impl World {
     /// The sender runs, the receiver is not down, they are connected, and no cut or lost PING
     /// prevents it.
     #[inline]
-    fn may_send(&self, s: &Rest, l: u8) -> bool {
+    pub(crate) fn may_send(&self, s: &Rest, l: u8) -> bool {
         let (from, to) = (source(l), target(l));
         let there = matches!(s.nodes[to].life, Life::Up | Life::Paused);
         let (opener, other) = if is_reply(l) { (to, from) } else { (from, to) };
@@ -105,11 +105,11 @@ impl World {
     fn connected(&self, s: &Rest, l: u8) -> bool {
         let (from, to) = (source(l), target(l));
         let (opener, other) = if is_reply(l) { (to, from) } else { (from, to) };
-        self.contents.facts(s.nodes[opener].state).knows >> other & 1 == 1
+        self.contents.outline(s.nodes[opener].state).knows >> other & 1 == 1
     }
 
     /// Returns the links on which `from` sends.
-    fn links_of(&self, from: usize) -> impl Iterator<Item = u8> + '_ {
+    pub(crate) fn links_of(&self, from: usize) -> impl Iterator<Item = u8> + '_ {
         let kinds: &[bool] = if self.scenario.options.two_links { &[false, true] } else { &[false] };
         let others = (0..self.shape.nodes).filter(move |&to| to != from);
         others.flat_map(move |to| kinds.iter().map(move |&reply| link(from, to, reply)))
@@ -135,8 +135,8 @@ impl World {
     /// Returns the peers that cannot answer a node, because it has a wrong address for them or none,
     /// as bits.
     pub(crate) fn misplaced_peers(&self, s: &Rest, node: usize) -> u8 {
-        let facts = self.contents.facts(s.nodes[node].state);
-        facts.wrong_addresses.iter().fold(facts.without_address, |peers, (peer, _)| peers | 1 << peer)
+        let outline = self.contents.outline(s.nodes[node].state);
+        outline.wrong_addresses.iter().fold(outline.without_address, |peers, (peer, _)| peers | 1 << peer)
     }
 
     /// Returns whether a node sends PINGs to its own address, and reads them.
@@ -144,7 +144,7 @@ impl World {
         let is_own = |&(_, there): &(u8, u8)| usize::from(there) == node;
         self.contents.configs[node].rules.own_heartbeat_sets_role
             && s.runs(node)
-            && self.contents.facts(s.nodes[node].state).wrong_addresses.iter().any(is_own)
+            && self.contents.outline(s.nodes[node].state).wrong_addresses.iter().any(is_own)
     }
 
     /// Finds the steps of a node that looks for a peer at the address of another node. It pings the
@@ -154,12 +154,12 @@ impl World {
     /// teach nothing more than a current one, unless the epochs of its sender have risen meanwhile.
     pub(crate) fn wrong_addresses(&self, s: &Rest, steps: &mut Events<'_>) {
         for node in (0..self.shape.nodes).filter(|&n| s.runs(n)) {
-            for &(peer, there) in &self.contents.facts(s.nodes[node].state).wrong_addresses {
+            for &(peer, there) in &self.contents.outline(s.nodes[node].state).wrong_addresses {
                 let to = usize::from(there);
                 if to >= self.shape.nodes || !s.runs(to) || to != node && !self.open_both(s, node, to) {
                     continue;
                 }
-                let header = self.contents.facts(s.nodes[node].state).header;
+                let header = self.contents.header(s.nodes[node].state);
                 let pings = if to == node {
                     Vec::new()
                 } else {
@@ -170,7 +170,7 @@ impl World {
                     let outcome = self.contents.outcome(beat);
                     self.apply(s.next(), to, outcome, (what, StepKind::Fair), steps);
                 }
-                let answer = In::WrongName(self.contents.facts(s.nodes[to].state).header, peer);
+                let answer = In::WrongName(self.contents.header(s.nodes[to].state), peer);
                 let what = Move::WrongName { node: node as u8, peer, there };
                 self.take_step(s.next(), node, answer, (what, StepKind::Fair), steps);
             }
@@ -180,7 +180,7 @@ impl World {
     /// Finds the steps in which the sender's current header arrives.
     fn heartbeat(&self, s: &Rest, l: u8, steps: &mut Events<'_>) {
         let (from, to, reply) = (source(l), target(l), is_reply(l));
-        let header = self.contents.facts(s.nodes[from].state).header;
+        let header = self.contents.header(s.nodes[from].state);
         let receiver = s.actor(to);
         let what = |pick, expired| Move::Heartbeat { from: from as u8, to: to as u8, reply, pick, expired };
         if steps.is_outranked((what(Pick(0), false), StepKind::Fair)) {
@@ -280,7 +280,7 @@ impl World {
     fn send_header(&self, s: &Rest, l: u8, steps: &mut Events<'_>) {
         let capacity = self.scenario.options.queues.unwrap_or(0);
         let mut next = s.next();
-        let what = What::Parked(self.contents.facts(s.nodes[source(l)].state).header);
+        let what = What::Parked(self.contents.header(s.nodes[source(l)].state));
         next.only(Only::Shorter(l, capacity));
         next.edit.sent.push((Item { link: l, what, twice: false }, false));
         steps.add(Move::SendHeader { link: l }, StepKind::Fair, &mut next);
@@ -325,8 +325,8 @@ impl World {
         }
         if self.scenario.options.queues.is_none() && self.scenario.stale_headers > 0 {
             for &from in actors {
-                let old = self.contents.facts(s.nodes[from].state).header;
-                let changed = self.contents.facts(next.nodes[from].state).header != old || !next.runs(from);
+                let old = self.contents.header(s.nodes[from].state);
+                let changed = self.contents.header(next.nodes[from].state) != old || !next.runs(from);
                 for l in self.links_of(from) {
                     let queues = next.edit.sent.iter().any(|(item, _)| item.link == l);
                     let closed = changed || queues || !self.may_send(&next, l);

@@ -37,7 +37,7 @@ impl World {
     }
 
     fn pings(&self, s: &Rest, from: usize, to: usize) -> bool {
-        self.contents.facts(s.nodes[from].state).knows >> to & 1 == 1
+        self.contents.outline(s.nodes[from].state).knows >> to & 1 == 1
     }
 
     /// Returns whether the PINGs of one node keep reaching another.

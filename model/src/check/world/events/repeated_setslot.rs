@@ -141,8 +141,8 @@ impl World {
         let replicates = |node: usize| self.contents.configs[node].rules.setslot_is_replicated;
         for node in (0..self.shape.nodes).filter(|&node| replicates(node) && replicates(master)) {
             let cell = &mut s.nodes[node];
-            let facts = self.contents.facts(cell.state);
-            if facts.replica_of == Some(master as u8) && !cell.life.has_ended() {
+            if self.contents.outline(cell.state).replica_of == Some(master as u8) && !cell.life.has_ended() {
+                let facts = self.contents.facts(cell.state);
                 let shell = Shell { awaits_full_sync: true, may_continue: false, ..facts.shell.clone() };
                 cell.state = self.contents.intern_with(NodeState::clone(&facts.state), shell);
             }
@@ -150,10 +150,14 @@ impl World {
     }
 
     fn online_master(&self, s: &Rest, replica: usize) -> Option<usize> {
-        let facts = self.contents.facts(s.nodes[replica].state);
-        let master = facts.replica_of.filter(|&master| self.source_of_data(s, replica) == Some(master))?;
+        let state = s.nodes[replica].state;
+        let master = self
+            .contents
+            .outline(state)
+            .replica_of
+            .filter(|&master| self.source_of_data(s, replica) == Some(master))?;
         let is_online = self.contents.configs[replica].rules.setslot_is_replicated
-            && !facts.shell.awaits_full_sync
+            && !self.contents.facts(state).shell.awaits_full_sync
             && !s.nodes[replica].life.has_ended()
             && (!self.shape.has_traffic()
                 || self.online(s, replica).is_some_and(|it| it.source == usize::from(master)));

@@ -72,7 +72,7 @@ impl World {
     }
 
     fn connects(&self, s: &Rest, node: usize, steps: &mut Events<'_>) {
-        let Some(master) = self.contents.facts(s.nodes[node].state).replica_of.map(usize::from) else {
+        let Some(master) = self.contents.outline(s.nodes[node].state).replica_of.map(usize::from) else {
             return;
         };
         let is_told = !self.shape.streams || self.data(s, node).master == Some(master);
@@ -107,7 +107,7 @@ impl World {
     fn reads_slots(&self, mut next: Next, node: usize, steps: &mut Events<'_>) {
         let (s, at) = (steps.from, node as u8);
         let Some(source) = self.source_of_data(s, node) else { return };
-        if self.contents.facts(s.nodes[node].state).replica_of != Some(source) {
+        if self.contents.outline(s.nodes[node].state).replica_of != Some(source) {
             return steps.add(Move::WrongResync { node: at, there: source }, StepKind::Fair, &mut next);
         }
         self.skip_sent_setslots(&mut next, node, source.into());
@@ -120,13 +120,14 @@ impl World {
 
     /// Returns the running node from which a replica accepts data now.
     pub(crate) fn source_of_data(&self, s: &Rest, node: usize) -> Option<u8> {
-        let facts = self.contents.facts(s.nodes[node].state);
-        let master = facts.replica_of.filter(|master| facts.without_address >> master & 1 == 0)?;
+        let outline = self.contents.outline(s.nodes[node].state);
+        let master = outline.replica_of.filter(|master| outline.without_address >> master & 1 == 0)?;
         let is_reached = |peer: usize| s.runs(peer) && !self.is_split(s, node, peer);
-        let Some(&(_, there)) = facts.wrong_addresses.iter().find(|(peer, _)| *peer == master) else {
+        let Some(&(_, there)) = outline.wrong_addresses.iter().find(|(peer, _)| *peer == master) else {
             return is_reached(master.into()).then_some(master);
         };
-        let takes_any = facts.state.required_name_of_master(&self.contents.configs[node].rules).is_none();
+        let takes_any =
+            self.core(s, node).required_name_of_master(&self.contents.configs[node].rules).is_none();
         let other = usize::from(there);
         (takes_any && other != node && other < self.shape.nodes && is_reached(other)).then_some(there)
     }

@@ -29,7 +29,7 @@ impl World {
         let Incident { kind, event, node, peer } = incident;
         let (at, input) = match kind {
             FaultKind::SecondNode => {
-                let header = self.contents.facts(s.nodes[usize::from(node)].state).header;
+                let header = self.contents.header(s.nodes[usize::from(node)].state);
                 (peer, In::SecondNode { header, name_is_in_use: event != NO_ANSWER })
             }
             FaultKind::OutdatedReplica => (node, In::Outdated),

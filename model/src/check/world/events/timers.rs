@@ -55,7 +55,7 @@ impl World {
     /// takes less time than an election. Without the option `known_failures` nothing is checked,
     /// and the answer is yes.
     fn failure_is_known(&self, s: &Rest, node: usize) -> bool {
-        let Some(master) = self.contents.facts(s.nodes[node].state).replica_of else { return true };
+        let Some(master) = self.contents.outline(s.nodes[node].state).replica_of else { return true };
         !self.may_be_noticed(s, master.into())
             || !self.scenario.options.known_failures
             || self.is_marked_by_all(s, master.into())
@@ -82,7 +82,7 @@ impl World {
     /// Returns whether a PING or a PONG (`reply`) of one node can reach another, and would change it.
     pub(crate) fn has_news_for(&self, s: &Rest, from: usize, to: usize, reply: bool) -> bool {
         let changes = || {
-            let header = self.contents.facts(s.nodes[from].state).header;
+            let header = self.contents.header(s.nodes[from].state);
             let beats = self.contents.beats(s.actor(to), header, reply, from);
             beats.iter().any(|&(.., step)| self.contents.outcome(step).to != s.nodes[to].state)
         };
@@ -92,7 +92,7 @@ impl World {
     /// Returns whether a node has to hear from a peer before its first two seconds are over: see the
     /// option `early_answers`.
     fn awaits_first_answers(&self, s: &Rest, node: usize) -> bool {
-        let knows = self.contents.facts(s.nodes[node].state).knows;
+        let knows = self.contents.outline(s.nodes[node].state).knows;
         let mut peers = (0..self.shape.nodes).filter(|peer| knows >> peer & 1 == 1);
         self.scenario.options.early_answers && peers.any(|peer| self.has_news_for(s, peer, node, true))
     }
@@ -109,7 +109,7 @@ impl World {
     pub(crate) fn heartbeats_have_news(&self, s: &Rest) -> bool {
         let all = || 0..self.shape.nodes;
         let knows =
-            |node: usize, peer: usize| self.contents.facts(s.nodes[node].state).knows >> peer & 1 == 1;
+            |node: usize, peer: usize| self.contents.outline(s.nodes[node].state).knows >> peer & 1 == 1;
         let has_news =
             |node, peer| self.has_news_for(s, node, peer, false) || self.has_news_for(s, peer, node, true);
         all().any(|node| all().any(|peer| knows(node, peer) && has_news(node, peer)))
@@ -265,7 +265,7 @@ impl World {
                 }
                 let is_wanted = self.contents.facts(s.nodes[node].state).manual != ManualFailover::None;
                 let running = (0..self.shape.nodes).filter(|&n| s.runs(n));
-                let mut votes = running.map(|n| self.contents.facts(s.nodes[n].state).has_voted);
+                let mut votes = running.map(|n| self.contents.outline(s.nodes[n].state).has_voted);
                 let may = !is_wanted && !votes.any(|has_voted| has_voted);
                 if !may {
                     return Vec::new();

@@ -32,7 +32,7 @@ impl World {
         for node in 0..self.shape.nodes {
             let Some(waking) = self.waking(s, node) else { continue };
             let WakingCell { heard, replicas } = s.wakings[node];
-            let awaited = replicas & !heard & self.contents.facts(s.nodes[node].state).knows;
+            let awaited = replicas & !heard & self.contents.outline(s.nodes[node].state).knows;
             let answers = |peer| s.runs(peer) && self.open_both(s, node, peer) && !s.ping_lost(node, peer);
             let is_late = !(0..self.shape.nodes).any(|peer| awaited >> peer & 1 == 1 && answers(peer));
             if s.nodes[node].life.has_ended() || waking.is_over(self.core(s, node), is_late) {

@@ -48,6 +48,24 @@ enum Test {
 pub struct Extension {
     rule: Option<Arc<dyn Stepper>>,
     properties: Vec<(String, Test)>,
+    /// What the properties read, if that is declared.
+    reads: Option<Vec<Reads>>,
+}
+
+/// Something that a reduction leaves out, and that a property may read. See [`Extension::reads`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Reads {
+    /// The failure reports of nodes, and the timers with which these expire.
+    Reports,
+    /// More of a node that has failed permanently than its role, its slots and imports, and its config epoch.
+    ViewsOfDead,
+    /// The messages that nodes handle in steps.
+    Messages,
+    /// Which nodes a node suspects, or its cluster state, which follows from that.
+    Suspicions,
+    /// The names, epochs or slots of nodes that are `symmetric`.
+    Names,
 }
 
 /// One step of a world, as a property of steps sees it.
@@ -105,8 +123,16 @@ impl Extension {
         self.with(name, Test::EachStep(Arc::new(test)))
     }
 
+    /// Declares all that the properties read of what reductions leave out. The scenario keeps its other
+    /// reductions, unless there is a rule. Without this call the properties may read everything.
+    ///
+    /// **Nothing checks the declaration, and a wrong one can hide a violation.**
+    pub fn reads(self, all: &[Reads]) -> Self {
+        Self { reads: Some(all.to_vec()), ..self }
+    }
+
     pub(crate) fn without_rule(&self) -> Self {
-        Self { rule: None, properties: self.properties.clone() }
+        Self { rule: None, ..self.clone() }
     }
 
     fn with(mut self, name: &str, test: Test) -> Self {
@@ -150,13 +176,24 @@ impl Own {
 }
 
 /// Switches off the reductions that are exact only for the built-in rules and properties.
-fn switch_off_reductions(scenario: &mut Scenario, has_rule: bool) {
-    scenario.symmetric.clear();
-    let options = &mut scenario.options;
-    (options.clear_reports, options.fail_bits, options.update_at_once) = (false, false, false);
-    (options.keep_unread_reports, options.keep_views_of_dead) = (true, true);
-    (options.outdated_messages, options.fail_to_subject) = (true, true);
-    options.suspicion_of = None;
+fn switch_off_reductions(scenario: &mut Scenario, extension: &Extension) {
+    let (has_rule, options) = (extension.rule.is_some(), &mut scenario.options);
+    let reads = |what: Reads| has_rule || extension.reads.as_ref().is_none_or(|all| all.contains(&what));
+    if reads(Reads::Reports) {
+        (options.clear_reports, options.keep_unread_reports) = (false, true);
+    }
+    if reads(Reads::Messages) {
+        (options.fail_bits, options.update_at_once) = (false, false);
+        (options.outdated_messages, options.fail_to_subject) = (true, true);
+    }
+    options.keep_views_of_dead |= reads(Reads::ViewsOfDead);
+    // Without suspicion there are no reports, and no FAIL messages.
+    options
+        .suspicion_of
+        .take_if(|_| [Reads::Suspicions, Reads::Reports, Reads::Messages].into_iter().any(reads));
+    if reads(Reads::Names) {
+        scenario.symmetric.clear();
+    }
     // The built-in rules read the entries of gossip one by one. Another rule may compare them.
     options.gossip_sets |= has_rule;
 }
@@ -166,12 +203,12 @@ impl World {
     /// questions of the scenario are judged too.
     ///
     /// The reductions that rely on the built-in rules and properties are off, so the world may be
-    /// larger than that of [`World::new`].
+    /// larger than that of [`World::new`]. [`Extension::reads`] keeps them.
     ///
     /// # Errors
     /// If the scenario is wrong, or two properties or questions have the same name.
     pub fn extended(mut scenario: Scenario, extension: &Extension) -> Result<Self, ScenarioError> {
-        switch_off_reductions(&mut scenario, extension.rule.is_some());
+        switch_off_reductions(&mut scenario, extension);
         let mut world = Self::new(scenario)?;
         world.own.rule = extension.rule.clone().map(|rule| Arc::new(Checked::new(rule, world.shape.jobs)));
         let conditions = (Extension::CONDITIONS.to_owned(), Test::Always(Arc::new(conditions::are_kept)));

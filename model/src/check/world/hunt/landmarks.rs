@@ -42,9 +42,10 @@ impl Trail {
         Some(path)
     }
 
-    /// Returns the trail of another path from the same initial state.
-    pub(super) fn with_steps_of(&self, path: &Path<World>) -> Self {
-        Self { start: self.start, steps: path.steps.iter().map(digest_of).collect() }
+    /// Returns the trail of a path from an initial state.
+    pub(super) fn of(world: &World, path: &Path<World>) -> Self {
+        let start = world.initial.iter().position(|it| *it == path.start).unwrap_or_default();
+        Self { start, steps: path.steps.iter().map(digest_of).collect() }
     }
 }
 

@@ -1,6 +1,7 @@
 //! Random walks through a world, for a [hunt](crate::check::hunt). A walk takes only steps of the world,
 //! and is judged by the properties that a search judges.
 
+mod imitate;
 mod landmarks;
 mod order;
 mod shorten;
@@ -10,7 +11,7 @@ use super::{Judged, World};
 use crate::check::explore::{Bottoms, Counterexample, Finding, Outcome, Path, Property, Report};
 use crate::check::random::Random;
 use crate::check::scenario::Evidence;
-use landmarks::Landmarks;
+use landmarks::{Landmarks, Trail};
 use order::Order;
 use walk::Walker;
 
@@ -70,14 +71,43 @@ impl Walks {
 
         let Some(mut path) = trail.to_path(&walker.world) else { return Vec::new() };
         path.steps.append(&mut run.path.steps);
-        let run = walker.shorten(Counterexample { path, lasso: run.lasso }, violated, may_go_on);
-        let Some(path) = trail.with_steps_of(&run.path).to_path(&walker.world) else { return Vec::new() };
-        let run = Counterexample { path, ..run };
-        let is_decided = |other: &&Property<World>| {
-            other.name() == violated.name()
-                || [*other, violated].iter().all(|it| walker.is_violated_at_rest(it, run.path.end()))
+        self.results(Counterexample { path, lasso: run.lasso }, violated, &open, may_go_on)
+    }
+
+    /// Imitates the run for `name` that a search of another world has found. That world differs only in its
+    /// reductions. Returns the results for `name`, and for those other `open` names that the run decides.
+    pub(in crate::check) fn imitate(
+        &self,
+        (other, report): (&World, &Report<World>),
+        name: &str,
+        open: &[String],
+    ) -> Option<Vec<Judged>> {
+        let open =
+            Vec::from_iter(self.properties.iter().filter(|it| open.iter().any(|name| name == it.name())));
+        let violated = open.iter().find(|it| it.name() == name)?;
+        let run = self.walker.imitate(other, other.telling_counterexample(report, name)?, violated)?;
+        Some(self.results(run, violated, &open, &mut || true))
+    }
+
+    /// Shortens a run, and returns the results for those `open` properties and questions that it decides.
+    fn results(
+        &self,
+        run: Counterexample<World>,
+        violated: &Property<World>,
+        open: &[&Property<World>],
+        may_go_on: &mut dyn FnMut() -> bool,
+    ) -> Vec<Judged> {
+        let walker = &self.walker;
+        let run = walker.shorten(run, violated, may_go_on);
+        let Some(path) = Trail::of(&walker.world, &run.path).to_path(&walker.world) else {
+            return Vec::new();
         };
-        results_of(&walker.world, &run, open.into_iter().filter(is_decided).map(Property::name))
+        let run = Counterexample { path, ..run };
+        let is_decided = |other: &&&Property<World>| {
+            other.name() == violated.name()
+                || [**other, violated].iter().all(|it| walker.is_violated_at_rest(it, run.path.end()))
+        };
+        results_of(&walker.world, &run, open.iter().filter(is_decided).map(|it| it.name()))
     }
 }
 
@@ -103,14 +133,7 @@ fn results_of<'a>(
         bounds: Default::default(),
         findings: names.map(finding).collect(),
         quiescent_not_bottom: None,
-        bottoms: Bottoms {
-            quiescent: 0,
-            stuck: 0,
-            nearest_stuck: None,
-            larger: Vec::new(),
-            larger_left_out: 0,
-            unjudged: 0,
-        },
+        bottoms: Bottoms::none(),
     };
     let mut results = world.judged(&report, Evidence::CutOff, world.excused_writes());
     results.retain(|it| it.story.is_some());

@@ -9,6 +9,7 @@ use crate::check::properties::promises::{OF_STEPS, Observed, Promise, sequences}
 use crate::check::scenario::MAX_NODES;
 use crate::check::world::state::{Actor, FULL_DISK};
 use crate::check::world::store::contents::Contents;
+use crate::check::world::store::reads::Reading;
 use crate::config::Config;
 use crate::effect::Effect;
 use crate::input::Input;
@@ -57,6 +58,7 @@ impl Contents {
                         .map(Into::into)
                 })
         };
+        self.watch.note(actor.state, Reading::All);
         self.probed.answer((actor.state, actor.mask.into()), |_| first_failure()).as_deref()
     }
 

@@ -8,6 +8,7 @@ use std::sync::{Arc, OnceLock};
 use super::edit::Edit;
 use super::messages::Item;
 use super::nodes_conf::NodesConf;
+use super::reads::{Outline, Reading, Watch};
 use crate::check::explore::{Interner, Mix, Table};
 use crate::check::properties::promises::{OF_STEPS, Promise};
 use crate::check::scenario::Scenario;
@@ -27,21 +28,16 @@ use crate::protocol::manual_failover::ManualFailover;
 use crate::protocol::own_slots::OwnSlots;
 use crate::route::RouteTable;
 use crate::state::NodeState;
-use crate::types::id::{Epoch, NodeId};
+use crate::types::id::NodeId;
 use crate::types::slot::Slot;
 
 /// What the steps of a world need to know of a content.
 pub(crate) struct Facts {
     pub(crate) state: Arc<NodeState>,
     pub(crate) shell: Shell,
+    outline: Outline,
     /// The header that a heartbeat of the node carries now.
     pub(crate) header: u32,
-    /// The nodes that it pings: they are known, not in handshake, and at their own address.
-    pub(crate) knows: u8,
-    /// Nodes that it looks for at the address of another: their positions, and those of the others.
-    pub(crate) wrong_addresses: Vec<(u8, u8)>,
-    /// Nodes of which it has no address, because another node has answered there.
-    pub(crate) without_address: u8,
     /// Placeholders of nodes in handshake, each with the position that its address belongs to.
     pub(crate) handshakes: Vec<(u8, u8)>,
     /// The timers that effects have armed.
@@ -60,22 +56,23 @@ pub(crate) struct Facts {
     pub(crate) routes: RouteTable,
     /// The promises about routes that this table breaks. They are judged at the first use.
     pub(crate) broken_routes: OnceLock<[Option<(Slot, &'static str)>; 3]>,
-    /// The slots that the node claims, as bits, and its config epoch.
-    pub(crate) own: u64,
-    pub(crate) epoch: Epoch,
-    /// The position of its master, if the node is a replica.
-    pub(crate) replica_of: Option<u8>,
     /// Whether it contains an epoch that is greater than the world allows.
     pub(crate) epoch_beyond: bool,
     pub(crate) has_todo: bool,
-    /// Whether it has voted recently, and gives no second vote about the same failed master yet.
-    pub(crate) has_voted: bool,
     /// The node's part in a manual failover.
     pub(crate) manual: ManualFailover,
     /// What its `nodes.conf` contains. It is computed at the first use.
     saved: OnceLock<u32>,
     /// What it tells its replicas of its slots. It is computed at the first use.
     own_slots: OnceLock<u32>,
+}
+
+impl core::ops::Deref for Facts {
+    type Target = Outline;
+
+    fn deref(&self) -> &Outline {
+        &self.outline
+    }
 }
 
 /// Forgets the offsets of all peers but the other replicas of a node's master: only the rank in an election
@@ -148,6 +145,8 @@ pub(crate) struct Contents {
     pub(crate) promises: Vec<&'static Promise>,
     /// What S43 has found, by the number of a content and its keys.
     pub(crate) probed: Table<(u32, u32), Option<String>, Mix>,
+    /// Each use of a content's number has to pass here, also if a table has the answer already.
+    pub(crate) watch: Watch,
 }
 
 impl Contents {
@@ -192,13 +191,29 @@ impl Contents {
             s5_holds: Table::new(),
             promises: OF_STEPS.iter().filter(|it| scenario.expect.contains_key(it.code)).collect(),
             probed: Table::new(),
+            watch: Watch::default(),
         }
     }
 
     /// Returns the facts of a content.
     #[inline]
     pub(crate) fn facts(&self, id: u32) -> &Facts {
+        self.watch.note(id, Reading::All);
         &self.nodes.entry(id).1
+    }
+
+    /// Returns the facts of a content that change rarely. A step that asks every node should use these.
+    #[inline]
+    pub(crate) fn outline(&self, id: u32) -> &Outline {
+        self.watch.note(id, Reading::Outline);
+        &self.nodes.entry(id).1.outline
+    }
+
+    /// Returns [`Facts::header`], for a step that needs nothing else of this content.
+    #[inline]
+    pub(crate) fn header(&self, id: u32) -> u32 {
+        self.watch.note(id, Reading::Header);
+        self.nodes.entry(id).1.header
     }
 
     /// Returns the number of what a content's `nodes.conf` contains.
@@ -254,6 +269,7 @@ impl Contents {
 
     /// Returns a content that keeps only the failure reports about these nodes.
     pub(crate) fn with_reports_about(&self, id: u32, these: u8) -> u32 {
+        self.watch.note(id, Reading::All);
         *self.bare.answer(step_key(id, these, 0), |_| {
             let Facts { state, shell, .. } = self.facts(id);
             if shell.differing.is_some() {
@@ -267,6 +283,7 @@ impl Contents {
 
     /// Returns what is left of a dead node if the option `keep_views_of_dead` is off.
     pub(crate) fn without_view(&self, node: usize, id: u32) -> u32 {
+        self.watch.note(id, Reading::All);
         *self
             .without_views
             .answer(id, |_| self.intern(self.facts(id).state.without_view(&self.configs[node])))
@@ -287,14 +304,23 @@ impl Contents {
         let lost = state.peers().iter().filter(|p| p.id != state.me() && usable(p) && !there(p));
         let handshakes = state.peers().iter().filter(|p| p.in_handshake());
         let myself = state.myself();
-        let has_voted = state.voted_about().next().is_some();
         let differing = shell.differing.as_deref();
-        Facts {
-            shell: shell.clone(),
-            header: self.headers.id(self.header_content(&state, state.header(config))),
+        let outline = Outline {
             knows: mask(&|p| usable(p) && there(p)),
             wrong_addresses: lost.filter_map(|p| Some((position_of(&p.id)?, by_ip(&p.address)?))).collect(),
             without_address: mask(&|p| p.no_address()),
+            own: (0..state.slot_count())
+                .filter(|&slot| state.owner(Slot::new(slot)).is_some_and(|p| p.id == state.me()))
+                .fold(0, |own, slot| own | 1 << slot),
+            epoch: myself.config_epoch,
+            replica_of: myself.master.filter(|_| myself.is_replica()).and_then(|m| position_of(&m)),
+            has_voted: state.voted_about().next().is_some(),
+            has_jobs: !state.jobs().is_empty(),
+            has_records: !state.handovers().is_empty(),
+        };
+        Facts {
+            shell: shell.clone(),
+            header: self.headers.id(self.header_content(&state, state.header(config))),
             handshakes: handshakes
                 .filter_map(|p| Some((placeholder_number(&p.id)?, by_ip(&p.address)?)))
                 .collect(),
@@ -308,14 +334,9 @@ impl Contents {
             reported: mask(&|p| !p.reports.is_empty()),
             held_fail: mask(&|p| p.is_fail() && p.is_master() && p.slot_count > 0),
             routes: differing.and_then(|shell| shell.routes.earlier()).unwrap_or(&state).route_table(config),
-            own: (0..state.slot_count())
-                .filter(|&slot| state.owner(Slot::new(slot)).is_some_and(|p| p.id == state.me()))
-                .fold(0, |own, slot| own | 1 << slot),
-            epoch: myself.config_epoch,
-            replica_of: myself.master.filter(|_| myself.is_replica()).and_then(|m| position_of(&m)),
             epoch_beyond: state.max_epoch().0 > self.epoch_capacity,
             has_todo: state.todo() != crate::state::Todo::default(),
-            has_voted,
+            outline,
             manual: state.manual_failover(),
             broken_routes: OnceLock::new(),
             saved: OnceLock::new(),
@@ -337,6 +358,7 @@ impl Contents {
 
     /// Returns the number of a node's step.
     pub(crate) fn step_number(&self, actor: Actor, input: In) -> u32 {
+        self.watch.note(actor.state, Reading::All);
         let key = step_key(actor.state, actor.mask, input.packed());
         let number = self.steps.number(key, |_| self.compute(actor, input));
         if !self.memoize {
@@ -348,6 +370,7 @@ impl Contents {
 
     /// Returns the heartbeats with this header that change something at their receiver.
     pub(crate) fn beats(&self, receiver: Actor, header: u32, reply: bool, from: usize) -> Cow<'_, Beats> {
+        self.watch.note(receiver.state, Reading::All);
         let telling = || {
             let mut beats = self.all_beats(receiver, header, reply, from);
             beats.retain(|&(_, _, number)| {
@@ -388,7 +411,7 @@ impl Contents {
     /// Returns the node at whose address `state` looks for this peer, if it is another node.
     pub(crate) fn node_living_at(&self, state: u32, peer: usize) -> Option<usize> {
         let wrong_addresses =
-            self.facts(state).wrong_addresses.iter().find(|(p, _)| usize::from(*p) == peer)?;
+            self.outline(state).wrong_addresses.iter().find(|(p, _)| usize::from(*p) == peer)?;
         Some(wrong_addresses.1.into())
     }
 

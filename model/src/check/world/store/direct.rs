@@ -4,7 +4,7 @@
 use std::cell::Cell;
 
 use super::edit::{Bound, Next};
-use super::successors::{Events, HeartbeatLink, Hop, Sink};
+use super::successors::{Events, Hop, Sink};
 use crate::check::explore::{StepKind, Taken};
 use crate::check::world::reduce::symmetry::Symmetry;
 use crate::check::world::sample::schedule::Rank;
@@ -23,7 +23,7 @@ pub(crate) struct Direct<'a> {
 }
 
 /// What happens, what it is worth for liveness, and the properties that it violates.
-type Event = (Move, StepKind, u8);
+pub(crate) type Event = (Move, StepKind, u8);
 
 impl World {
     /// Finds all steps of a state, and remembers nothing.
@@ -72,11 +72,20 @@ impl World {
         self.hops_into(Direct { from, symmetry, first: &Cell::new(None), is_wanted: Some(is_wanted), visit });
     }
 
+    /// Ends a step: the messages arrive that tell nothing, and what no step reads is left out.
+    #[inline]
+    pub(crate) fn normalise(&self, state: &mut WorldState) {
+        loop {
+            let known = state.messages.firsts().find(|item| self.tells_nothing(state, **item)).copied();
+            let Some(pong) = known else { break };
+            state.messages.pop(pong.link);
+        }
+        self.leave_out_unread(state);
+    }
+
     fn hops_into<'a>(&'a self, direct: Direct<'a>) {
         let from = direct.from;
-        let sink = Sink::State(direct);
-        let (link, bytes) = (HeartbeatLink::NONE, Vec::new());
-        let mut events = Events { world: self, from, sink, wrong: 0, needs_silence: false, link, bytes };
+        let mut events = Events::new(self, from, Sink::State(direct));
         let queues = self.scenario.options.queues.is_some();
         let mut links = self.links_in_use(from).peekable();
         for item in from.messages.firsts() {
@@ -134,12 +143,7 @@ impl Direct<'_> {
     }
 
     fn arrive(&mut self, world: &World, event: Event, spent: Option<u8>, mut to: WorldState) {
-        loop {
-            let known = to.messages.firsts().find(|item| world.tells_nothing(&to, **item)).copied();
-            let Some(pong) = known else { break };
-            to.messages.pop(pong.link);
-        }
-        world.leave_out_unread(&mut to);
+        world.normalise(&mut to);
         if to == *self.from {
             let (what, _, wrong) = event;
             if world.is_omission(wrong) {

@@ -190,6 +190,48 @@ impl Edit {
         *self == Self::default()
     }
 
+    /// Returns the part of the edit that concerns the messages from one node to another. FAILs that are bits count
+    /// as messages from their receiver. The edit must have no [`Only::EitherBusy`].
+    ///
+    /// The results of all parts, in each combination, are those of the edit, apart from the limit on stale headers.
+    pub(crate) fn between(&self, from: usize, to: usize) -> Self {
+        let is_here = |link: u8| (source(link), target(link)) == (from, to);
+        let has_fails = |node: usize| (node, node) == (from, to);
+        let only = self.only.iter().filter(|condition| match **condition {
+            Only::Free(link) | Only::Busy(link) | Only::Shorter(link, _) => is_here(link),
+            Only::NoHandshake(links, _) => links.into_iter().any(is_here),
+            Only::Silence => true,
+            Only::EitherBusy(_) => false,
+        });
+        let removals = self.removals.iter().filter(|removal| match **removal {
+            Removal::First(link) | Removal::StaysOnce(link) | Removal::Behind(link, _) => is_here(link),
+            Removal::Fail(node, _) => has_fails(node.into()),
+            Removal::Crash(node) => [from, to].contains(&node.into()),
+        });
+        Self {
+            only: only.copied().collect(),
+            removals: removals.copied().collect(),
+            stale: self.stale.iter().filter(|item| is_here(item.link)).copied().collect(),
+            sent: self.sent.iter().filter(|(item, _)| is_here(item.link)).copied().collect(),
+            fails: core::array::from_fn(|node| if has_fails(node) { self.fails[node] } else { 0 }),
+        }
+    }
+
+    /// Returns edits without [`Only::EitherBusy`] that together have the results of this one.
+    pub(crate) fn alternatives(&self) -> Vec<Self> {
+        for (at, condition) in self.only.iter().enumerate() {
+            if let Only::EitherBusy(links) = *condition {
+                let with = |link| {
+                    let mut edit = self.clone();
+                    edit.only[at] = Only::Busy(link);
+                    edit.alternatives()
+                };
+                return links.into_iter().flat_map(with).collect();
+            }
+        }
+        vec![self.clone()]
+    }
+
     /// Passes on all results that the edit of these messages may have. There is none if the step is not
     /// possible.
     pub(crate) fn apply(&self, messages: &Messages, room: Room, visit: &mut dyn FnMut(After)) {

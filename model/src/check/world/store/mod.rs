@@ -9,6 +9,7 @@ pub(super) mod few;
 pub(super) mod memo;
 pub(super) mod messages;
 pub(super) mod nodes_conf;
+pub(super) mod reads;
 mod search;
 pub(super) mod successors;
 pub(super) mod tables;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::reads::Reading;
 use crate::check::world::{World, WorldState};
 use crate::config::Config;
 use crate::migration::Handover;
@@ -57,6 +58,7 @@ impl core::ops::Deref for NodesConf {
 impl World {
     /// Returns the shard id that a node will read for a peer from its `nodes.conf`.
     pub fn saved_shard_of(&self, s: &WorldState, node: usize, peer: &NodeId) -> ShardId {
+        self.contents.watch.note(s.nodes[node].state, Reading::All);
         match self.shape.disks {
             true => {
                 self.contents.saved.get(s.nodes[node].saved).load(&self.contents.configs[node]).shard_of(peer)

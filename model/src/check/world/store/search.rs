@@ -60,7 +60,7 @@ impl World {
         Ok(self.identity())
     }
 
-    pub(super) fn identity(&self) -> Identity {
+    pub(in crate::check::world) fn identity(&self) -> Identity {
         let left_out = match self.left_out.as_slice() {
             [] => "all steps".into(),
             texts => format!("no steps with the texts {texts:?}"),

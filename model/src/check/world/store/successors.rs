@@ -10,7 +10,7 @@ use std::collections::HashMap;
 use std::hash::BuildHasherDefault;
 use std::ops::Range;
 
-use super::direct::Direct;
+use super::direct::{self, Direct};
 use super::edit::{Bound, Edit, Next, Only, Room};
 use super::memo::{Answers, Column};
 use super::messages::{Item, Messages};
@@ -82,9 +82,16 @@ pub(crate) struct Events<'a> {
     pub(crate) link: HeartbeatLink,
     /// A buffer for encodings.
     pub(crate) bytes: Vec<u8>,
+    /// The nodes whose own steps are wanted.
+    pub(crate) nodes: Range<usize>,
 }
 
-impl Events<'_> {
+impl<'a> Events<'a> {
+    pub(crate) fn new(world: &'a World, from: &'a Rest, sink: Sink<'a>) -> Self {
+        let (link, nodes) = (HeartbeatLink::NONE, 0..world.shape.nodes);
+        Self { world, from, sink, wrong: 0, needs_silence: false, link, bytes: Vec::new(), nodes }
+    }
+
     /// Adds a step.
     pub(crate) fn add(&mut self, what: Move, kind: StepKind, next: &mut Next) {
         if self.world.shape.streams && self.world.shards(next).is_beyond {
@@ -106,6 +113,7 @@ impl Events<'_> {
         let (world, wrong) = (self.world, self.wrong);
         let parts = match &mut self.sink {
             Sink::State(state) => return state.take(world, (what, kind, wrong), next),
+            Sink::Sets(visit) => return visit((what, kind, wrong), Ok(()), next),
             Sink::List(parts, _) => *parts,
         };
         let nodes = next.nodes;
@@ -128,6 +136,7 @@ impl Events<'_> {
         }
         match &mut self.sink {
             Sink::State(state) => state.cut(self.world, (what, kind, self.wrong), bound, &next),
+            Sink::Sets(visit) => visit((what, kind, self.wrong), Err(bound), &next),
             Sink::List(..) => self.push(what, kind, Err(bound), 0, &next),
         }
     }
@@ -151,7 +160,12 @@ pub(crate) enum Sink<'a> {
     List(&'a Parts, &'a mut Vec<Event>),
     /// The events are the steps of one state.
     State(Direct<'a>),
+    /// The events are passed on before their edits are applied, and before anything unread is left out.
+    Sets(&'a mut Learner<'a>),
 }
+
+/// Gets an event, the bound that forbids it, and its result.
+pub(crate) type Learner<'a> = dyn FnMut(direct::Event, Result<(), Bound>, &Next) + 'a;
 
 /// Stands for the edit that changes nothing.
 const NOTHING: u32 = u32::MAX;
@@ -561,8 +575,7 @@ impl<V: FnMut(Hop<Pair>)> Way<'_, V> {
         let start = self.memory.events.len() as u32;
         let rest = world.rest(parts, number);
         let sink = Sink::List(parts, &mut self.memory.events);
-        let (link, bytes) = (HeartbeatLink::NONE, Vec::with_capacity(64));
-        moves(&rest, &mut Events { world, from: &rest, sink, wrong: 0, needs_silence: false, link, bytes });
+        moves(&rest, &mut Events { bytes: Vec::with_capacity(64), ..Events::new(world, &rest, sink) });
         if world.left_out.is_empty() && !world.own.judges_steps() {
             merge_equal(&mut self.memory.events, start as usize);
         }

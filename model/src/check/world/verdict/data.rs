@@ -85,7 +85,7 @@ impl World {
     /// L8 ReplicasCatchUp: a running replica is connected with its master, and has its offset and its keys.
     /// This is required only if that node runs, and is a master or is connected itself.
     fn l8_replicas_catch_up(&self, s: &Rest) -> Violation {
-        let master_of = |node: usize| self.contents.facts(s.nodes[node].state).replica_of;
+        let master_of = |node: usize| self.contents.outline(s.nodes[node].state).replica_of;
         let runs = |node: usize| self.shape.streams && s.nodes[node].life == Life::Up;
         (0..self.shape.nodes).filter(|&node| runs(node)).find_map(|node| {
             let at = master_of(node).filter(|&master| runs(master.into()))?;

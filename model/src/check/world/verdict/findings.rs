@@ -122,7 +122,8 @@ impl World {
     /// Returns what the scenario has and no run has tried, and what is beyond its bounds.
     fn left_out(&self, report: &Report<Self>) -> (BTreeMap<String, String>, Vec<String>) {
         let mut untried = self.untried();
-        if report.depth <= 1 {
+        // A search of sets has no depth.
+        if report.depth == 1 || report.depth == 0 && report.states <= self.initial.len() {
             let what = "nothing happens in any run: the world needs an operator, a client or a fault";
             untried.insert("events".into(), what.into());
         }

@@ -446,7 +446,7 @@ impl World {
         let first = |l: u8| s.messages.first(l).map(|i| i.what);
         let (at, input) = match what {
             Move::Heartbeat { from, to, reply, pick, expired } => {
-                let header = self.contents.facts(s.nodes[usize::from(from)].state).header;
+                let header = self.contents.header(s.nodes[usize::from(from)].state);
                 (usize::from(to), In::Header { header, reply, pick, expired })
             }
             Move::Parked { link, pick, expired, .. } => {
@@ -464,7 +464,7 @@ impl World {
             Move::Invite { node, peer } => (usize::from(node), In::Invite(peer)),
             Move::Pfail { node, peer } => (usize::from(node), In::Overdue(peer)),
             Move::WrongName { node, peer, there } => {
-                let header = self.contents.facts(s.nodes[usize::from(there)].state).header;
+                let header = self.contents.header(s.nodes[usize::from(there)].state);
                 (usize::from(node), In::WrongName(header, peer))
             }
             Move::LinkUp { node, placeholder } => (usize::from(node), In::LinkUp(placeholder)),
@@ -472,7 +472,7 @@ impl World {
             Move::ReplicaJoins { master } => (usize::from(master), In::ReplicaJoined),
             Move::HasAllData { node } => (usize::from(node), In::HasAllData),
             Move::Resync { node } => {
-                let master = self.contents.facts(s.nodes[usize::from(node)].state).replica_of?;
+                let master = self.contents.outline(s.nodes[usize::from(node)].state).replica_of?;
                 (usize::from(node), self.full_sync(s, node.into()).or_else(|| self.told_of_slots(s, master))?)
             }
             Move::Repeats { node, operator } => (usize::from(node), self.repetition(s, operator.into())),

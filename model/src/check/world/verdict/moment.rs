@@ -9,6 +9,8 @@ use crate::check::world::store::contents::Facts;
 use crate::check::world::store::data::Labels;
 use crate::route::RouteTable;
 use crate::state::NodeState;
+use crate::types::id::Epoch;
+use crate::types::slot::Slot;
 
 impl World {
     /// Returns the questions of the scenario.
@@ -66,6 +68,11 @@ impl Serving<Labels> for World {
 
     fn routes(&self, s: &Rest, node: usize) -> &RouteTable {
         &self.contents.facts(s.nodes[node].state).routes
+    }
+
+    fn claim(&self, s: &Rest, node: usize, slot: Slot) -> Option<Epoch> {
+        let outline = self.contents.outline(s.nodes[node].state);
+        (outline.own >> slot.index() & 1 == 1).then_some(outline.epoch)
     }
 
     fn has_jobs_between(&self, _: &Rest, node: usize, other: usize) -> bool {

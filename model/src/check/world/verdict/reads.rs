@@ -4,11 +4,13 @@
 //! A write is executed and acknowledged in one step, so the writes of a key have one order. The
 //! key is then linearizable if each read returns the last of them.
 
+use std::ops::Range;
+
 use crate::check::environment::clients::{Answer, Request};
 use crate::check::environment::methods::*;
 use crate::check::explore::Property;
 use crate::check::properties::Violation;
-use crate::check::scenario::reads::{OF_READS, S21, S22};
+use crate::check::scenario::reads::{OF_READS, S21};
 use crate::check::world::state::{Label, Rest};
 use crate::check::world::{World, WorldState};
 use crate::route::{RequestKind, Route};
@@ -45,30 +47,32 @@ impl World {
     }
 
     pub(super) fn property_of_reads(&self, name: &str) -> Option<Property<Self>> {
-        let lasting = self.scenario.lasting_keys();
-        let property = match name {
-            S21 => Property::always(name, |w: &Self, s: &WorldState| w.s21_linearizable(s).is_none()),
-            S22 => Property::always(name, move |w: &Self, s: &WorldState| {
-                w.s22_replica_finds_key(s, &lasting).is_none()
-            }),
-            _ => return None,
-        };
-        Some(property.of_first_part())
+        let (name, lasting) = (OF_READS.into_iter().find(|it| *it == name)?, self.scenario.lasting_keys());
+        let holds = move |w: &Self, s: &WorldState, nodes| w.wrong_read(name, s, nodes, &lasting).is_none();
+        let at_node = holds.clone();
+        let property = Property::always(name, move |w: &Self, s| holds(w, s, 0..w.shape.nodes));
+        Some(property.at_each_node(move |w, s, node| at_node(w, s, node..node + 1)).of_first_part())
     }
 
     pub(super) fn complaint_about_reads(&self, name: &str, s: &Rest) -> Violation {
+        self.wrong_read(name, s, 0..self.shape.nodes, &self.scenario.lasting_keys())
+    }
+
+    /// Judges the reads that are sent to these nodes.
+    fn wrong_read(&self, name: &str, s: &Rest, nodes: Range<usize>, lasting: &[usize]) -> Violation {
         match name {
-            S21 => self.s21_linearizable(s),
-            _ => self.s22_replica_finds_key(s, &self.scenario.lasting_keys()),
+            S21 => self.s21_linearizable(s, nodes),
+            _ => self.s22_replica_finds_key(s, nodes, lasting),
         }
     }
 
     /// S21 LinearizableKey: each GET without READONLY that gets an answer returns the last write.
-    fn s21_linearizable(&self, s: &Rest) -> Violation {
+    fn s21_linearizable(&self, s: &Rest, nodes: Range<usize>) -> Violation {
         let new = (0..self.shape.keys).flat_map(|key| self.requests_for(key));
         // A GET may follow its ASK as late as the write of a client does.
         let redirected = s.redirects.iter().flatten().map(|redirect| redirect.request());
-        let mut reads = new.chain(redirected).filter_map(|request| self.answer_to_get(s, request, false));
+        let requests = new.chain(redirected).filter(|request| nodes.contains(&request.node));
+        let mut reads = requests.filter_map(|request| self.answer_to_get(s, request, false));
         reads.find_map(|read| {
             let is_written = s.keys[read.request.key].written;
             let found = match read.value {
@@ -87,7 +91,7 @@ impl World {
     /// no other copy old, so the stale reads after it would go unnoticed.
     fn second_writer(&self, s: &Rest, Read { request, server, .. }: Read) -> Violation {
         let slot = self.scenario.keys[request.key].slot;
-        let claims = |node: usize| self.contents.facts(s.nodes[node].state).own >> slot & 1 == 1;
+        let claims = |node: usize| self.contents.outline(s.nodes[node].state).own >> slot & 1 == 1;
         // These cheap cases cover most states: the write is redirected, or it counts.
         if server != request.node
             || request.is_vouched
@@ -105,11 +109,12 @@ impl World {
     }
 
     /// S22 ReplicaFindsKey: no GET with READONLY at a replica returns nil for one of these keys.
-    fn s22_replica_finds_key(&self, s: &Rest, lasting: &[usize]) -> Violation {
+    fn s22_replica_finds_key(&self, s: &Rest, nodes: Range<usize>, lasting: &[usize]) -> Violation {
         let existing = lasting.iter().filter(|&&key| s.keys[key].written);
         let read = existing
             .flat_map(|&key| self.requests_for(key))
-            .filter(|request| self.contents.facts(s.nodes[request.node].state).replica_of.is_some())
+            .filter(|request| nodes.contains(&request.node))
+            .filter(|request| self.contents.outline(s.nodes[request.node].state).replica_of.is_some())
             .filter_map(|request| self.answer_to_get(s, request, true))
             .find(|read| read.value == Label::None)?;
         let key = self.key(read.request.key as u8);

@@ -1,0 +1,73 @@
+//! Notes what a step reads of the nodes. A [search of sets](crate::check::world::sets) takes a step once for
+//! all states that agree in that.
+
+use std::cell::RefCell;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use crate::types::id::Epoch;
+
+/// The facts of a node that change rarely.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(crate) struct Outline {
+    /// The nodes that it pings: they are known, not in handshake, and at their own address.
+    pub(crate) knows: u8,
+    /// Nodes that it looks for at the address of another: their positions, and those of the others.
+    pub(crate) wrong_addresses: Vec<(u8, u8)>,
+    /// Nodes of which it has no address, because another node has answered there.
+    pub(crate) without_address: u8,
+    /// The slots that the node claims, as bits, and its config epoch.
+    pub(crate) own: u64,
+    pub(crate) epoch: Epoch,
+    /// The position of its master, if the node is a replica.
+    pub(crate) replica_of: Option<u8>,
+    /// Whether it has voted recently, and gives no second vote about the same failed master yet.
+    pub(crate) has_voted: bool,
+    pub(crate) has_jobs: bool,
+    /// Whether it has a record of a hand-over.
+    pub(crate) has_records: bool,
+}
+
+/// How much of a node is read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Reading {
+    Outline,
+    Header,
+    /// Its content and its `nodes.conf`.
+    All,
+}
+
+thread_local! {
+    /// What this thread has read, while it is watched.
+    static READS: RefCell<Option<Vec<(u32, Reading)>>> = const { RefCell::new(None) };
+}
+
+/// The number of threads whose reads are noted now.
+#[derive(Default)]
+pub(crate) struct Watch(AtomicUsize);
+
+impl Watch {
+    #[inline]
+    pub(crate) fn note(&self, content: u32, reading: Reading) {
+        if self.0.load(Ordering::Relaxed) != 0 {
+            note((content, reading));
+        }
+    }
+
+    /// Runs `work`, and returns the contents that it has read, in the order of their first use.
+    pub(crate) fn reads_of(&self, work: impl FnOnce()) -> Vec<(u32, Reading)> {
+        READS.set(Some(Vec::with_capacity(16)));
+        self.0.fetch_add(1, Ordering::Relaxed);
+        work();
+        self.0.fetch_sub(1, Ordering::Relaxed);
+        READS.take().unwrap_or_default()
+    }
+}
+
+#[cold]
+fn note(read: (u32, Reading)) {
+    READS.with_borrow_mut(|reads| {
+        if let Some(reads) = reads.as_mut().filter(|reads| !reads.contains(&read)) {
+            reads.push(read);
+        }
+    });
+}
