@@ -153,3 +153,49 @@ fn a_hunt_answers_a_world_of_six_nodes_with_a_run_that_can_be_replayed() -> io::
     std::fs::write(&story, &found.stdout)?;
     slotproof(&["replay", &story.path().to_string_lossy(), "--world", world])?.success().map(drop)
 }
+
+/// Checks a world of `proofs/ordinary` with more lines in its file. Returns its JSON, after the runs in its text
+/// have been replayed in the world of that file.
+fn check_ordinary(name: &str, change: fn(String) -> String, flags: &[&str]) -> io::Result<Value> {
+    let slotproof = |words: &[&str]| run(&tool().to_string_lossy(), words, "", Duration::from_secs(600));
+    let text =
+        std::fs::read_to_string(format!("{}/../proofs/ordinary/{name}.toml", env!("CARGO_MANIFEST_DIR")))?;
+    let folder = tempfile::tempdir()?;
+    let [world, story] =
+        ["world.toml", "story"].map(|name| folder.path().join(name).to_string_lossy().into_owned());
+    std::fs::write(&world, change(text))?;
+    let checked = json(&slotproof(&[&["check", &world, "--json"], flags].concat())?);
+    if checked["questions"].as_array().is_some_and(|all| !all.is_empty()) {
+        std::fs::write(&story, slotproof(&[&["check", &world], flags].concat())?.stdout)?;
+        slotproof(&["replay", &story, "--world", &world])?.success()?;
+    }
+    Ok(checked)
+}
+
+#[test]
+#[ignore = "slow"]
+fn six_nodes_are_explored_as_sets_without_a_flag() -> io::Result<()> {
+    let ask = |text| {
+        text + "[[reach]]\nname = 'done'\nstate = 'RC.owner(1) == B && !A.has(k)'\nat_rest = true\nexpect = 'yes'\n"
+    };
+    let checked = check_ordinary("valkey-atomic", ask, &[])?;
+    assert_eq!((&checked["verdict"], &checked["evidence"]), (&"as expected".into(), &"explored".into()));
+    assert_eq!((&checked["states"], &checked["as_sets"]), (&342_852.into(), &true.into()));
+    assert_eq!(checked["reductions"], serde_json::json!(["outdated_messages = false"]));
+    assert_eq!(outcome(&checked, "S6m"), "holds");
+    Ok(())
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_limit_of_states_or_a_flag_keeps_the_search_state_by_state() -> io::Result<()> {
+    for (flags, reductions) in
+        [(&["--max-states", "120000"][..], 1), (&["--max-states", "120000", "--as-written"], 0)]
+    {
+        let checked = check_ordinary("valkey-atomic", |text| text, flags)?;
+        assert_eq!((&checked["states"], &checked["as_sets"]), (&120_000.into(), &false.into()));
+        assert_eq!(checked["reductions"].as_array().map(Vec::len), Some(reductions));
+        assert_eq!(outcome(&checked, "S6m"), "not judged");
+    }
+    Ok(())
+}

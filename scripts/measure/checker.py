@@ -2,7 +2,7 @@
 
 from statistics import median
 
-from common import Blocks, Done, Failed, Programs, megabytes, number, run, table
+from common import ROOT, Blocks, Done, Failed, Programs, megabytes, number, run, table
 
 # One large world of each of four families.
 LARGE = [
@@ -23,6 +23,17 @@ PROCESSES = 4
 
 def check(programs: Programs, world: str, *options: object) -> Done:
     return run(programs.tool, "check", "--json", "--quiet", world, *options)
+
+
+def ordinary(programs: Programs) -> Blocks:
+    rows = []
+    for world in sorted((ROOT / "proofs/ordinary").glob("*.toml")):
+        done = check(programs, str(world))
+        if done.json["evidence"] != "explored" or not done.json["as_sets"]:
+            raise Failed(f"{world.name} was not explored to the end as sets")
+        memory = megabytes(done.json["rss_bytes"])
+        rows.append([f"`{world.stem}`", f"{done.json['states']:,}", number(done.seconds), memory])
+    return {"ordinary": table(["world", "states", "seconds", "memory"], rows)}
 
 
 def searches(programs: Programs) -> Blocks:

@@ -38,6 +38,7 @@ TIMES: dict[str, Subject] = {
     "reshard": clusters.reshard,
     "rebalance": clusters.rebalance,
     "searches": checker.searches,
+    "ordinary": checker.ordinary,
     "options": checker.options,
     "simulations": checker.simulations,
     "first-commands": suites.first_commands,

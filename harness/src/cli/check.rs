@@ -86,6 +86,10 @@ pub(crate) struct Check {
     /// same, and a counterexample may not be the shortest. It works with --svg, and not with --html.
     #[arg(long, conflicts_with_all = ["list", "html"])]
     partial_order: bool,
+    /// Search a large world state by state, with the options of its file. Without this flag, the search begins
+    /// again with the reductions that keep its verdicts, or as sets, and a counterexample may not be the shortest.
+    #[arg(long, conflicts_with = "list")]
+    as_written: bool,
     /// Stop exploring a world at its first violation. In a large world, a random walk may find it.
     #[arg(long)]
     first: bool,
@@ -311,6 +315,8 @@ fn explore(
         method.judges_reads = !method.is_compared;
         // A built-in world is known to end, so a hunt would only delay its result.
         method.hunts = is_own(args, scenario);
+        // A table compares numbers of states.
+        method.adapts = !args.as_written && args.sweep.is_none() && args.compare.is_empty();
         Run::new(scenario, &args.without, method, limits, tell)
     });
     out::passed();
@@ -371,6 +377,9 @@ fn progress(scenario: &Scenario, news: &News<'_>) {
     match news {
         News::Progress { at, .. } if at.frontier == 0 => {
             out::passing(format_args!("{name}: {} states, all expanded; judging where they end", at.states));
+        }
+        News::Progress { at, memory, .. } if at.depth == 0 => {
+            out::passing(format_args!("{name}: {} states as sets, {} MB", at.states, memory >> 20));
         }
         News::Progress { at, took, memory, violations } => {
             let rate = at.states as f64 / took.as_secs_f64().max(1e-3);
@@ -506,7 +515,7 @@ pub(crate) fn summary(run: &Run) -> String {
         "{:<30} {:>9} states, depth {:>2}, {} at stale_headers={}, {:.1} s, {} MB: {}",
         c.scenario,
         c.states,
-        c.depth,
+        if run.adapted.as_sets { "-".into() } else { c.depth.to_string() },
         run.evidence_in_words(),
         c.stale_headers,
         c.seconds,

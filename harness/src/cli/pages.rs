@@ -267,11 +267,15 @@ fn overview(run: &Run) -> String {
     items += "</ul>\n<ul>\n";
     items.extend(run.checked.questions.iter().map(|question| item("question", &run.sentence(question))));
     items.extend(run.notes().iter().map(|(label, note)| item(label, note)));
+    let depth = if run.adapted.as_sets {
+        String::new()
+    } else {
+        format!("The search reached depth {}. ", run.checked.depth)
+    };
     format!(
         "<h2 id=\"checked\">What was checked</h2>\n<p>{}</p>\n\
-         <p>The search reached depth {}. Stale heartbeats in flight at once: at most {}.</p>\n<ul>\n{items}</ul>\n",
+         <p>{depth}Stale heartbeats in flight at once: at most {}.</p>\n<ul>\n{items}</ul>\n",
         escaped(&run.scenario.about),
-        run.checked.depth,
         run.scenario.stale_headers
     )
 }

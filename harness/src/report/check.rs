@@ -5,6 +5,7 @@ mod disk;
 mod hunter;
 pub mod limits;
 mod run;
+mod stages;
 mod watch;
 
 use serde::Serialize;
@@ -18,6 +19,7 @@ use limits::Limits;
 pub use run::{Method, Run, Status};
 #[doc(hidden)]
 pub use slotproof_model::check::meanings::{property_as_subject, property_in_words, violation_in_words};
+pub use stages::Adapted;
 pub use watch::News;
 
 /// The result of exploring a scenario, in the words of its JSON. [`Run`] also tells a sample from a search
@@ -33,7 +35,7 @@ pub struct Checked {
     pub changed_rules: Option<String>,
     /// The number of different states.
     pub states: usize,
-    /// The greatest distance of a state from the start, in steps.
+    /// The greatest distance of a state from the start, in steps. It is 0 after a search of sets.
     pub depth: usize,
     /// The greatest depth up to which every state was expanded.
     pub complete_depth: usize,
@@ -87,7 +89,8 @@ pub struct Property {
     pub outcome: String,
     /// Whether the scenario expects this outcome. Also true if the outcome is still open.
     pub expected: bool,
-    /// Steps of the counterexample. It is a shortest one, unless [`Run::hunted`] names it.
+    /// Steps of the counterexample. It is a shortest one, unless [`Run::hunted`] names it, or the search
+    /// has had `reductions` or was one of sets.
     pub steps: Option<usize>,
     /// What is wrong at the end of the counterexample, as a sentence.
     pub complaint: Option<String>,

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
-use slotproof_model::check::explore::Progress;
+use slotproof_model::check::explore::{Progress, Report};
 use slotproof_model::check::hunt::Hunt;
 use slotproof_model::check::questions::Asks;
 use slotproof_model::check::scenario::{Expect, ScenarioError};
@@ -18,6 +18,8 @@ use super::{News, memory};
 const LARGE: usize = 20_000;
 /// The hunt may visit one state for this number of further waiting ones.
 const SHARE: usize = 2;
+/// Beside a search of sets, it may visit one further state for this much work of that search.
+const SHARE_BESIDE_SETS: usize = 32;
 /// The number of visited states at which the hunt ends.
 const MAX_VISITED: usize = 1_000_000;
 /// The number of waiting states from which a search ends if it could only find shorter runs.
@@ -62,9 +64,30 @@ impl<'a> Hunter<'a> {
         at: &Progress,
         watch: &Watch<'_, impl FnMut(News<'_>)>,
     ) -> ControlFlow<()> {
+        self.catch_up(at.frontier.saturating_sub(LARGE) / SHARE, at.frontier >= TOO_LARGE, at, watch)
+    }
+
+    /// Is like [`Self::take_turn`], for a search of sets. The hunt gets most of its time early.
+    pub(super) fn take_turn_beside_sets(
+        &mut self,
+        at: &Progress,
+        watch: &Watch<'_, impl FnMut(News<'_>)>,
+    ) -> ControlFlow<()> {
+        let work = at.generated.try_into().unwrap_or(usize::MAX);
+        self.catch_up((work / SHARE).min(TOO_LARGE / SHARE) + work / SHARE_BESIDE_SETS, true, at, watch)
+    }
+
+    /// Lets the hunt visit states until it has this share.
+    fn catch_up(
+        &mut self,
+        share: usize,
+        is_too_large: bool,
+        at: &Progress,
+        watch: &Watch<'_, impl FnMut(News<'_>)>,
+    ) -> ControlFlow<()> {
         let limits = self.limits;
         let has_room = || limits.memory.is_none_or(|most| memory("VmRSS:") + FREE_BYTES <= most);
-        let share = (at.frontier.saturating_sub(LARGE) / SHARE).min(MAX_VISITED);
+        let share = share.min(MAX_VISITED);
         let mut flow = ControlFlow::Continue(());
         while !self.open.is_empty() && flow.is_continue() {
             let found = self.hunt.advance(share, &mut || {
@@ -91,10 +114,21 @@ impl<'a> Hunter<'a> {
             self.hunt.free_memory();
         }
         // The exit status is certain only if some result is not as expected.
-        if self.open.is_empty() && self.forbids_a_run && at.frontier >= TOO_LARGE {
+        if self.open.is_empty() && self.forbids_a_run && is_too_large {
             return watch.stop(Limit::Answered);
         }
         flow
+    }
+
+    /// Replaces the runs of a reduced search by runs of the hunt's world, or returns false. `first` are the
+    /// findings of an unfinished search of that world.
+    pub(super) fn adopt(
+        &self,
+        search: (&World, &Report<World>),
+        findings: &mut Findings,
+        first: &Findings,
+    ) -> bool {
+        self.hunt.adopt(search, findings, &first.results)
     }
 
     /// Adds the runs of the hunt to the findings of the search, and returns their names.

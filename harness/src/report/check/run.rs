@@ -1,21 +1,18 @@
 //! One search of a scenario, and its result.
 
 use std::cell::RefCell;
-use std::collections::BTreeSet;
 use std::fmt;
 use std::io;
-use std::ops::ControlFlow;
 use std::time::Duration;
 
 use serde::Serialize;
-use slotproof_model::check::explore::{
-    Division, Explorer, Mesh, Report, Resources, Searched, Shortage, Storage,
-};
+use slotproof_model::check::explore::{Division, Explorer, Mesh, Report, Resources, Searched, Storage};
 use slotproof_model::check::scenario::{Evidence, Scenario, ScenarioError};
 use slotproof_model::check::world::{Findings, Judged, ReadResult, Reduction, Standing, World};
 
 use super::hunter::Hunter;
 use super::limits::{Limit, Limits};
+use super::stages::{Adapted, Stage, Stages};
 use super::watch::Watch;
 use super::{Answer, Checked, News, OnDisk, Property, memory};
 
@@ -38,6 +35,9 @@ pub struct Method<'a> {
     /// Whether a large search takes turns with a [hunt](slotproof_model::check::hunt). It has no effect with
     /// a mesh, the reduction or a comparison.
     pub hunts: bool,
+    /// Whether a large search begins again with the reductions that keep its verdicts, or as sets. It needs
+    /// `hunts`, and has no effect with a checkpoint or with steps that are left out.
+    pub adapts: bool,
 }
 
 /// How a result compares with what its scenario expects.
@@ -74,13 +74,8 @@ pub struct Run {
     pub reduction: Option<Reduction>,
     /// The properties and questions whose runs a hunt has found. Shorter runs may exist.
     pub hunted: Vec<String>,
-}
-
-/// What a method returns beside its report.
-struct Aside {
-    shortage: Option<Shortage>,
-    division: Option<Division>,
-    reduction: Option<Reduction>,
+    /// What [`Method::adapts`] has done. Shorter runs may exist if it has done anything.
+    pub adapted: Adapted,
 }
 
 impl Method<'_> {
@@ -89,15 +84,18 @@ impl Method<'_> {
         Self { threads, ..Self::default() }
     }
 
-    fn search(self, explorer: Explorer<'_, World>, storage: Storage) -> io::Result<(Report<World>, Aside)> {
-        let (mut resources, is_divided) = (Resources::default(), self.mesh.is_some());
-        (resources.threads, resources.storage, resources.mesh) = (self.threads, storage, self.mesh);
-        let (Searched { report, shortage, division, .. }, reduction) = if self.is_reduced {
-            World::searched_reduced(explorer, resources).map(|(searched, how)| (searched, Some(how)))?
+    pub(super) fn search(
+        &mut self,
+        explorer: Explorer<'_, World>,
+        storage: Storage,
+    ) -> io::Result<(Searched<World>, Option<Reduction>)> {
+        let mut resources = Resources::default();
+        (resources.threads, resources.storage, resources.mesh) = (self.threads, storage, self.mesh.take());
+        if self.is_reduced {
+            World::searched_reduced(explorer, resources).map(|(searched, how)| (searched, Some(how)))
         } else {
-            (World::searched(explorer, resources)?, None)
-        };
-        Ok((report, Aside { shortage, division: is_divided.then_some(division), reduction }))
+            Ok((World::searched(explorer, resources)?, None))
+        }
     }
 }
 
@@ -111,7 +109,7 @@ impl Run {
     pub fn new(
         scenario: &Scenario,
         without: &[String],
-        method: Method<'_>,
+        mut method: Method<'_>,
         limits: &Limits,
         mut tell: impl FnMut(News<'_>),
     ) -> Result<Self, ScenarioError> {
@@ -125,45 +123,23 @@ impl Run {
             && scenario.never.is_empty()
             && !scenario.reach.is_empty();
         let watch = Watch::new(&watched, only_reach.then_some(scenario.reach.len()), &mut tell);
-        let properties = world.all_properties();
-        let asked: BTreeSet<String> = properties.iter().map(|property| property.name().into()).collect();
         let hunts = method.hunts && method.mesh.is_none() && !method.is_reduced && !method.is_compared;
         let hunter = hunts.then(|| Hunter::new(&world, without, limits)).transpose()?.map(RefCell::new);
-        let mut explorer = Explorer::new(&world)
-            .properties(properties)
-            .properties(world.properties_with_elections_left())
-            .properties(if method.is_compared { world.unlisted_properties() } else { Vec::new() })
-            .properties(if method.judges_reads { world.read_properties() } else { Vec::new() })
-            .on_progress(|at| {
-                watch.progress(at)?;
-                hunter.as_ref().map_or(ControlFlow::Continue(()), |it| it.borrow_mut().take_turn(at, &watch))
-            })
-            .on_violation(|property, steps| {
-                if asked.contains(property) {
-                    watch.violation(property, steps);
-                    hunter.iter().for_each(|it| it.borrow_mut().note_run(property));
-                }
-            });
-        if let Some(states) = limits.states {
-            explorer = explorer.max_states(states);
-        }
-        if limits.first_violation {
-            explorer = explorer.stop_at_violation();
-        }
-        let (report, aside) = method.search(explorer, storage).map_err(|e| ScenarioError(e.to_string()))?;
+        method.adapts &= without.is_empty();
+        let (stage, adapted) =
+            Stages { method, storage, limits, watch: &watch, hunter: hunter.as_ref() }.run(world)?;
+        let Stage { world, report, mut findings, shortage, division, reduction } = stage;
         let took = watch.took();
         let stopped_by = (!report.finished()).then(|| {
             let is_violated = limits.first_violation && !report.bounds.contains("states");
-            let elsewhere = aside.division.as_ref().and_then(|it| it.stopped_by).map(|_| Limit::Interrupted);
-            let reached = aside.shortage.as_ref().map(|_| Limit::Memory).or(watch.reached()).or(elsewhere);
+            let elsewhere = division.as_ref().and_then(|it| it.stopped_by).map(|_| Limit::Interrupted);
+            let reached = shortage.as_ref().map(|_| Limit::Memory).or(watch.reached()).or(elsewhere);
             reached.unwrap_or(if is_violated { Limit::FirstViolation } else { Limit::States })
         });
-        let mut findings = world.findings(&report);
         let hunted = hunter.map(|it| it.into_inner().add_to(&mut findings)).unwrap_or_default();
         if !without.is_empty() && report.complete() {
             findings.untried.push(format!("--without leaves nothing out: no step has the text {without:?}"));
         }
-        let Aside { shortage, division, reduction } = aside;
         findings.beyond_bounds.splice(..0, shortage.map(|why| format!("the other states, because {why}")));
         let status = Status::of(&findings, &report, stopped_by);
         let checked = checked(&world, &report, &findings, (status, stopped_by), took);
@@ -176,6 +152,7 @@ impl Run {
             division,
             reduction,
             hunted,
+            adapted,
         })
     }
 
@@ -221,7 +198,14 @@ impl Run {
                 ),
             )
         });
-        hunted.chain(reads).chain(untried).chain(self.findings.conditions()).chain(excused).collect()
+        self.adapted
+            .notes(self.findings.results.iter().any(|it| it.story.is_some()))
+            .chain(hunted)
+            .chain(reads)
+            .chain(untried)
+            .chain(self.findings.conditions())
+            .chain(excused)
+            .collect()
     }
 
     /// Returns the answer to one of its questions as a sentence.
@@ -300,6 +284,8 @@ impl Serialize for Run {
             about_rules: &'a [String],
             reads: &'a [ReadResult],
             hunted: &'a [String],
+            #[serde(flatten)]
+            adapted: &'a Adapted,
             #[serde(skip_serializing_if = "Option::is_none")]
             partial_order: &'a Option<Reduction>,
         }
@@ -313,6 +299,7 @@ impl Serialize for Run {
             about_rules,
             reads,
             hunted: &self.hunted,
+            adapted: &self.adapted,
             partial_order,
         }
         .serialize(to)
