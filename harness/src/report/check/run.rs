@@ -115,7 +115,7 @@ impl Run {
     ) -> Result<Self, ScenarioError> {
         can_watch(limits)?;
         forget_peak_memory();
-        let world = World::new(scenario.clone())?.without(without.to_vec());
+        let world = World::new(scenario.clone()).map(|it| Box::new(it.without(without.to_vec())))?;
         let (storage, watched) = method.disk.divide(limits);
         // States that were asked for are all found at some moment. What must hold is known at the end.
         let only_reach = !method.is_compared

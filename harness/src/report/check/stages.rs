@@ -59,9 +59,14 @@ impl Adapted {
     }
 }
 
+/// A few worlds on the stack would fill that of a thread.
+fn boxed(scenario: Scenario) -> Result<Box<World>, ScenarioError> {
+    World::new(scenario).map(Box::new)
+}
+
 /// A search that has ended.
 pub(super) struct Stage {
-    pub(super) world: World,
+    pub(super) world: Box<World>,
     pub(super) report: Report<World>,
     pub(super) findings: Findings,
     pub(super) shortage: Option<Shortage>,
@@ -80,7 +85,7 @@ pub(super) struct Stages<'a, 'l, 'm, F> {
 
 impl<'a, F: FnMut(News<'_>)> Stages<'a, '_, '_, F> {
     /// Searches a world, and returns the stage whose results count. Its runs are those of this world.
-    pub(super) fn run(&mut self, world: World) -> Result<(Stage, Adapted), ScenarioError> {
+    pub(super) fn run(&mut self, world: Box<World>) -> Result<(Stage, Adapted), ScenarioError> {
         let Some(hunter) = self.hunter.filter(|_| self.method.adapts && self.storage.checkpoint.is_none())
         else {
             return Ok((self.explore(world, usize::MAX)?.0, Adapted::default()));
@@ -108,7 +113,7 @@ impl<'a, F: FnMut(News<'_>)> Stages<'a, '_, '_, F> {
             }
             failed => {
                 adapted.sets_failed = failed.and_then(Result::err);
-                self.explore(World::new(reduced)?, usize::MAX)?.0
+                self.explore(boxed(reduced)?, usize::MAX)?.0
             }
         };
         let has_own_runs = adapted.reductions.is_empty() && !adapted.as_sets;
@@ -117,7 +122,7 @@ impl<'a, F: FnMut(News<'_>)> Stages<'a, '_, '_, F> {
         {
             return Ok((last, adapted));
         }
-        Ok((self.explore(World::new(written)?, usize::MAX)?.0, Adapted::default()))
+        Ok((self.explore(boxed(written)?, usize::MAX)?.0, Adapted::default()))
     }
 
     /// Returns a search that judges what the method asks for, and reports its violations.
@@ -141,7 +146,7 @@ impl<'a, F: FnMut(News<'_>)> Stages<'a, '_, '_, F> {
     }
 
     /// Explores the states one by one. Returns also whether it has stopped because it had `most` of them.
-    fn explore(&mut self, world: World, most: usize) -> Result<(Stage, bool), ScenarioError> {
+    fn explore(&mut self, world: Box<World>, most: usize) -> Result<(Stage, bool), ScenarioError> {
         let (watch, hunter, is_large) = (self.watch, self.hunter, Cell::new(false));
         let mut explorer = self.explorer(&world).on_progress(|at| {
             watch.progress(at)?;
@@ -166,7 +171,7 @@ impl<'a, F: FnMut(News<'_>)> Stages<'a, '_, '_, F> {
 
     /// Explores the states as sets, or says why that has not come to its end.
     fn explore_sets(&self, scenario: &Scenario) -> Result<Result<Stage, String>, ScenarioError> {
-        let (world, watch, hunter) = (World::new(scenario.clone())?, self.watch, self.hunter);
+        let (world, watch, hunter) = (boxed(scenario.clone())?, self.watch, self.hunter);
         let is_in_vain = |at: &Progress| at.generated > MAX_LAG + at.states as u64 / STATES_PER_WORK;
         // The runs are still to be shortened, so their lengths would mislead.
         let explorer = self.explorer(&world).on_violation(|_, _| ()).on_progress(|at| {
