@@ -172,6 +172,10 @@ impl<'a, F: FnMut(News<'_>)> Stages<'a, '_, '_, F> {
     /// Explores the states as sets, or says why that has not come to its end.
     fn explore_sets(&self, scenario: &Scenario) -> Result<Result<Stage, String>, ScenarioError> {
         let (world, watch, hunter) = (boxed(scenario.clone())?, self.watch, self.hunter);
+        let free =
+            self.limits.memory.map_or(BYTES_FOR_SETS, |most| most.saturating_sub(memory("VmRSS:")) / 4 * 3);
+        // The search only estimates its memory.
+        let (most, is_full) = (memory("VmRSS:").saturating_add(free), Cell::new(false));
         let is_in_vain = |at: &Progress| at.generated > MAX_LAG + at.states as u64 / STATES_PER_WORK;
         // The runs are still to be shortened, so their lengths would mislead.
         let explorer = self.explorer(&world).on_violation(|_, _| ()).on_progress(|at| {
@@ -182,17 +186,16 @@ impl<'a, F: FnMut(News<'_>)> Stages<'a, '_, '_, F> {
             }
             hunter
                 .map_or(ControlFlow::Continue(()), |it| it.borrow_mut().take_turn_beside_sets(at, watch))?;
-            if is_in_vain(at) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            is_full.set(memory("VmRSS:") > most);
+            if is_full.get() || is_in_vain(at) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         });
-        let free =
-            self.limits.memory.map_or(BYTES_FOR_SETS, |most| most.saturating_sub(memory("VmRSS:")) / 4 * 3);
         Ok(match World::explored_as_sets(explorer, free.try_into().unwrap_or(usize::MAX)) {
             Ok(report) => {
                 let findings = world.findings(&report);
                 Ok(Stage { world, report, findings, shortage: None, division: None, reduction: None })
             }
-            Err(Unfinished::Stopped) => Err("its states have too little in common".into()),
-            Err(Unfinished::TooLarge) => {
+            Err(Unfinished::Stopped) if !is_full.get() => Err("its states have too little in common".into()),
+            Err(Unfinished::Stopped | Unfinished::TooLarge) => {
                 Err(format!("it needs more than {} MB; see --max-memory", free >> 20))
             }
             Err(why) => Err(why.to_string()),
