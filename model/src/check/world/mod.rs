@@ -39,7 +39,6 @@ use super::questions::Question;
 use super::scenario::{
     Account, Client, FaultKind, Incident, MAX_BUDGETS, MAX_NODES, ProcessCommand, Scenario, ScenarioError,
 };
-use crate::input::Timer;
 
 pub use extension::{ClusterStep, Extension, Reads};
 pub(super) use hunt::Walks;
@@ -48,7 +47,7 @@ pub use sets::Unfinished;
 pub(crate) use shell::node_id;
 use shell::{In, Outcome, Pick, Sent};
 pub use state::WorldState;
-use state::{Life, OperatorPhase, Rest, Shape};
+use state::{Life, OperatorPhase, Shape};
 use store::contents::Contents;
 use store::edit::{Bound, Next, Only, Removal};
 use store::successors::{Events, Hop, Memory};
@@ -293,45 +292,6 @@ pub(crate) enum Move {
     },
 }
 
-/// A part of the steps that need no message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Section {
-    /// It has no steps, and only notes which properties a state puts to the test.
-    Premises,
-    Pings,
-    Addresses,
-    Invitations,
-    Nodes,
-    Jobs,
-    Operators,
-    Transfers,
-    Clients,
-    FaultsOfNodes,
-    OtherFaults,
-}
-
-impl Section {
-    /// All sections, in the order of the steps.
-    const ALL: [Self; 11] = [
-        Self::Premises,
-        Self::Pings,
-        Self::Addresses,
-        Self::Invitations,
-        Self::Nodes,
-        Self::Jobs,
-        Self::Operators,
-        Self::Transfers,
-        Self::Clients,
-        Self::FaultsOfNodes,
-        Self::OtherFaults,
-    ];
-
-    /// Whether each of its steps belongs to one node, and is found only for [`Events::nodes`].
-    fn is_of_nodes(self) -> bool {
-        matches!(self, Self::Nodes | Self::Clients | Self::FaultsOfNodes)
-    }
-}
-
 /// The name of the bound that is reported if steps were left out ([`World::without`]).
 pub const LEFT_OUT: &str = "steps that were left out";
 
@@ -405,142 +365,6 @@ impl World {
             LAST.set(Some((self.identity, s.clone(), Arc::clone(&all))));
             all
         })
-    }
-
-    /// Finds all steps that do not deliver or lose a queued message, except for heartbeats.
-    fn own_moves(&self, s: &Rest, steps: &mut Events<'_>) {
-        Section::ALL.into_iter().for_each(|section| self.moves_in(section, s, steps));
-    }
-
-    #[inline]
-    fn moves_in(&self, section: Section, s: &Rest, steps: &mut Events<'_>) {
-        match section {
-            Section::Premises => self.test_liveness(s),
-            Section::Pings if self.shape.pings => self.unanswered(s, steps),
-            Section::Addresses => self.wrong_addresses(s, steps),
-            Section::Invitations => self.invitations(s, steps),
-            Section::Nodes => self.node_moves(s, steps),
-            Section::Jobs if self.shape.jobs => self.job_moves(s, steps),
-            Section::Operators => self.in_turn(s, steps, Self::operator_moves),
-            Section::Transfers => (0..s.transfers.len()).for_each(|n| self.transfer_moves(s, n, steps)),
-            Section::Clients => self.in_turn(s, steps, Self::client_moves),
-            Section::FaultsOfNodes if self.shape.faults => self.in_turn(s, steps, Self::faults_of_nodes),
-            Section::OtherFaults if self.shape.faults => self.in_turn(s, steps, Self::other_faults),
-            Section::Pings | Section::Jobs | Section::FaultsOfNodes | Section::OtherFaults => {}
-        }
-    }
-
-    /// Finds the steps of nodes: timers, suspicion, connections of handshakes, and postponed work.
-    fn node_moves(&self, s: &Rest, steps: &mut Events<'_>) {
-        for node in steps.nodes.clone().filter(|&n| s.runs(n)) {
-            let cell = s.nodes[node];
-            let facts = self.contents.facts(cell.state);
-            let at = node as u8;
-            for (n, &timer) in (0..).zip(&facts.timers) {
-                if timer == Timer::AskForVotesAgain {
-                    self.asks_again(s, node, n, steps);
-                    continue;
-                }
-                for (kind, next) in self.timer_kinds(s, node, timer) {
-                    let doing = (Move::Timer { node: at, timer: n }, kind);
-                    if timer == Timer::ElectionRetry && self.wants_election(s, node) {
-                        self.tried.retries(node);
-                        if self.has_lost_too_often(s, node) {
-                            steps.cut(doing.0, kind, Bound::Epoch, &next);
-                            continue;
-                        }
-                    }
-                    self.take_step(next, node, In::Timer(n), doing, steps);
-                }
-            }
-            // Without faults no node is suspected, because every PONG arrives in time.
-            let misplaced = self.misplaced_peers(s, node);
-            let peers = if self.shape.faults || misplaced != 0 { self.shape.nodes } else { 0 };
-            for peer in 0..peers {
-                let bit = 1 << peer;
-                if self.scenario.options.known_failures {
-                    if facts.knows & !facts.suspects & bit != 0 && self.may_be_noticed(s, peer) {
-                        let what = Move::Fail { node: at, subject: peer as u8, stays: false };
-                        let input = In::Fail(peer as u8);
-                        let mut next = s.next();
-                        if self.scenario.options.late_failures && !self.is_marked(s, peer) {
-                            if self.jobs_are_busy(s) {
-                                continue;
-                            }
-                            next.only(Only::Silence);
-                        }
-                        self.take_step(next, node, input, (what, StepKind::Fair), steps);
-                    }
-                    continue;
-                }
-                if self.scenario.options.pauses_below_timeout
-                    || self.suspectable & bit == 0
-                    || peer == node
-                    || (facts.knows | misplaced) & bit == 0
-                    || facts.suspects & bit != 0
-                {
-                    continue;
-                }
-                let away =
-                    misplaced & bit != 0 || s.nodes[peer].life != Life::Up || !self.open_both(s, node, peer);
-                let ways = if away {
-                    vec![(StepKind::Fair, s.next())]
-                } else if cell.suspectable_after_pause & bit != 0 {
-                    vec![(StepKind::Neither, s.next())]
-                } else {
-                    let early = self.spend_on_link(s, FaultKind::EarlyPfail, node, peer);
-                    early.map(|next| (StepKind::Fault, next)).collect()
-                };
-                let what = Move::Pfail { node: at, peer: peer as u8 };
-                for (kind, next) in ways {
-                    self.tried.property_tested("S5");
-                    self.take_step(next, node, In::Overdue(peer as u8), (what, kind), steps);
-                }
-            }
-            for &(placeholder, to) in &facts.handshakes {
-                let to = usize::from(to);
-                if s.nodes[to].life == Life::Up && self.open_both(s, node, to) {
-                    let doing = (Move::LinkUp { node: at, placeholder }, StepKind::Fair);
-                    let mut next = s.next();
-                    next.only(Only::NoHandshake(self.connection(node, to), placeholder));
-                    self.take_step(next, node, In::LinkUp(placeholder), doing, steps);
-                }
-            }
-            if facts.has_todo {
-                let what = Move::BeforeSleep { node: at };
-                self.take_step(s.next(), node, In::BeforeSleep, (what, StepKind::Fair), steps);
-            }
-            self.replica_joins(s, node, steps);
-            self.saves_vote(s, node, steps);
-            if cell.saved != cell.synced {
-                let mut next = s.next();
-                next.nodes[node].synced = cell.saved;
-                steps.add(Move::WriteBack { node: at }, StepKind::Fair, &mut next);
-            }
-            self.data_moves(s, node, steps);
-        }
-    }
-
-    /// Finds the step in which a replica connects to a master, which it may do again at any moment. A
-    /// correct master repeats the report about its slots, and that changes nothing.
-    fn replica_joins(&self, s: &Rest, master: usize, steps: &mut Events<'_>) {
-        let follows = |node| s.runs(node) && self.source_of_data(s, node) == Some(master as u8);
-        // With streams, a replica joins in a step of its synchronisation.
-        if !self.shape.streams && (0..self.shape.nodes).any(follows) {
-            let outcome = self.contents.step(s.actor(master), In::ReplicaJoined);
-            // Notices that the master repeats are for a replica that continues a stream. In a world with jobs,
-            // a replica that joins takes a full copy.
-            if outcome.to != s.nodes[master].state || !outcome.sent.is_empty() {
-                let doing = (Move::ReplicaJoins { master: master as u8 }, StepKind::Neither);
-                self.apply(s.next(), master, outcome, doing, steps);
-            }
-        }
-    }
-
-    /// Returns whether a node that runs has marked this one PFAIL or FAIL.
-    fn is_marked(&self, s: &Rest, node: usize) -> bool {
-        let marks = |by: usize| self.contents.facts(s.nodes[by].state).suspects >> node & 1 == 1;
-        (0..self.shape.nodes).any(|by| s.nodes[by].life == Life::Up && marks(by))
     }
 
     /// Lets a node handle an input. `next` is the world in which everything else of the step is

@@ -10,13 +10,14 @@ use super::relation::{Need, Variable};
 use super::search::{Purpose, Search};
 use crate::check::explore::{StepKind, Test};
 use crate::check::world::events::links::{source, target};
+use crate::check::world::events::sections::Section;
 use crate::check::world::state::WorldState;
 use crate::check::world::store::direct::Event;
 use crate::check::world::store::edit::{Bound, Next, Only};
 use crate::check::world::store::messages::Messages;
 use crate::check::world::store::reads::Reading;
 use crate::check::world::store::successors::{Events, Sink};
-use crate::check::world::{Section, Step, World};
+use crate::check::world::{Step, World};
 
 /// Steps that are found together.
 #[derive(Clone, Copy, Debug)]
