@@ -82,10 +82,11 @@ pub(crate) trait Waiting<K: Keys>: Streaming<K> {
 
     /// Returns the inputs that ask whether records can go. They leave out those that a start would need.
     fn tidying(&self, s: &Self::State, node: usize) -> Vec<JobInput> {
+        if !self.has_histories(s) {
+            return vec![JobInput::Tidy];
+        }
         let is_ready = |it: &&Handover| {
-            !self.has_histories(s)
-                || !is_closed(it)
-                || self.has_caught_up(s, node) && self.is_in_files(s, node, it.terms().job, None)
+            !is_closed(it) || self.has_caught_up(s, node) && self.is_in_files(s, node, it.terms().job, None)
         };
         let records = self.core(s, node).handovers();
         match records.iter().all(|it| is_ready(&it)) {

@@ -8,6 +8,8 @@
 //! Other worlds have no queues: one step repeats a request and delivers it, or the answer to it. There a call
 //! can outlive the state that it came from only with `late_calls`.
 
+use std::ops::Range;
+
 use crate::check::environment::methods::*;
 use crate::check::explore::StepKind;
 use crate::check::scenario::FaultKind;
@@ -20,65 +22,114 @@ use crate::check::world::store::edit::{Next, Only};
 use crate::check::world::store::reads::Reading;
 use crate::check::world::store::successors::Events;
 use crate::check::world::store::traffic::Given;
-use crate::check::world::{Move, World, node_id};
+use crate::check::world::{Move, World};
 use crate::migration::{Call, Handover, JobEffect, JobInput};
 
-/// The inputs that would change a node now.
-#[derive(Default)]
-struct Due {
-    /// Calls that arrive sooner or later, and the inputs that repeat them.
-    repeated: Vec<Given>,
-    /// Outcomes that are sent once, so nothing may rely on them.
-    once: Vec<Given>,
-    /// Steps that only lead to the end of a record.
-    tidying: Vec<Given>,
+/// The kinds of inputs that would change a node now.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Due {
+    /// A call that arrives sooner or later, or the input that repeats it.
+    Repeated,
+    /// A step that only leads to the end of a record.
+    Tidying,
 }
 
+/// Some senders of requests, and some of their receivers.
+type Pairs = [Range<usize>; 2];
+
 impl World {
-    /// Finds the steps of calls, and the time limits that end without a fault.
-    pub(crate) fn call_moves(&self, s: &Rest, steps: &mut Events<'_>) {
-        if let Some(late) = self.traffic(s).late_call.filter(|late| s.runs(late.node.into())) {
+    /// Finds the steps of the calls from [`Events::nodes`] to [`Events::peers`], and of the answers to them.
+    pub(super) fn call_moves(&self, s: &Rest, steps: &mut Events<'_>) {
+        let mut pairs = [steps.nodes.clone(), steps.peers.clone()];
+        let is_wanted = |node: usize| pairs.iter().all(|it| it.contains(&node));
+        if let Some(late) = self.traffic(s).late_call.filter(|it| s.runs(it.node.into()))
+            && is_wanted(late.node.into())
+        {
             let mut next = s.next();
             self.change_traffic(&mut next, |traffic| traffic.late_call = None);
             self.take_job_step(next, JobStep::ArrivesLate(late), StepKind::Neither, steps);
         }
-        if (0..self.shape.nodes).all(|node| self.records(s, node).is_empty())
-            && self.traffic(s).calls.is_empty()
-        {
-            return;
+        let (one_order, mut due) = (self.scenario.options.one_order, Vec::new());
+        // The first of all calls is found together with those of the first node.
+        match (one_order, is_wanted(0)) {
+            (true, true) => pairs = self.all_pairs(),
+            (true, false) => return,
+            (false, _) => {}
         }
-        let mut due = self.due_calls(s);
-        if self.scenario.options.one_order {
-            due.repeated.truncate(1);
-            due.once.truncate(usize::from(due.repeated.is_empty()));
+        self.find_due(s, pairs.clone(), &mut |kind, given| {
+            let is_known = self.shape.streams && due.contains(&(kind, given));
+            due.extend((!is_known).then_some((kind, given)));
+            false
+        });
+        let of_kind = |kind| due.iter().filter(move |it| it.0 == kind).map(|it| (it.1, StepKind::Fair));
+        // An outcome is sent once, so nothing may rely on it.
+        let [senders, receivers] = pairs;
+        let senders =
+            senders.filter(|&it| !self.shape.streams && s.runs(it) && self.has_records(s, it..it + 1));
+        let outcomes = senders.flat_map(|from| self.outcomes(s, from));
+        let outcomes = outcomes.filter(|it| receivers.contains(&it.node.into()) && self.is_news(s, *it));
+        let calls = of_kind(Due::Repeated).chain(outcomes.map(|it| (it, StepKind::Neither)));
+        let tidying = of_kind(Due::Tidying).filter(|_| self.scenario.options.early_tidy);
+        for (given, kind) in calls.take(if one_order { 1 } else { usize::MAX }).chain(tidying) {
+            self.give(s.next(), given, kind, steps);
         }
-        let mut give = |mut next: Next, given: Given, kind| {
-            self.dequeue(&mut next, given);
-            self.take_job_step(next, JobStep::Gets(given), kind, steps);
-        };
-        due.repeated.iter().for_each(|given| give(s.next(), *given, StepKind::Fair));
-        due.once.iter().for_each(|given| give(s.next(), *given, StepKind::Neither));
-        let is_early = self.scenario.options.early_tidy;
-        due.tidying.iter().filter(|_| is_early).for_each(|given| give(s.next(), *given, StepKind::Fair));
-        if !due.repeated.is_empty() || self.jobs_are_busy(s) || self.feeds_are_busy(s) {
+    }
+
+    /// Finds the time limits of records that end without a fault, which is when nothing else can go on.
+    pub(super) fn overdue_records(&self, s: &Rest, steps: &mut Events<'_>) {
+        if !self.has_records(s, steps.nodes.clone()) || self.feeds_are_busy(s) || self.jobs_are_busy(s) {
             return;
         }
         // A ballot without a majority cannot end, and two leaders would outbid each other for ever.
-        for given in self
-            .overdue(s, |node, record| self.is_in_job(s, node, record) || self.has_majority(s, node, record))
-        {
-            give(s.next(), given, StepKind::Fair);
+        let can_end = |node, it: &Handover| self.is_in_job(s, node, it) || self.has_majority(s, node, it);
+        let overdue = self.overdue(s, steps.nodes.clone(), can_end);
+        if !overdue.is_empty() && !self.has_due_call(s) {
+            overdue.into_iter().for_each(|given| self.give(s.next(), given, StepKind::Fair, steps));
         }
-        if let Some(first) = due.tidying.first().filter(|_| !is_early && !self.heartbeats_have_news(s)) {
+    }
+
+    /// Finds the first step towards the end of a record, when the cluster is quiet.
+    pub(super) fn late_tidying(&self, s: &Rest, steps: &mut Events<'_>) {
+        if self.scenario.options.early_tidy
+            || !self.has_records(s, 0..self.shape.nodes)
+            || self.feeds_are_busy(s)
+            || self.jobs_are_busy(s)
+            || self.heartbeats_have_news(s)
+        {
+            return;
+        }
+        let mut first = None;
+        let has_due_call = self.find_due(s, self.all_pairs(), &mut |kind, given| {
+            first = first.or((kind == Due::Tidying).then_some(given));
+            kind == Due::Repeated
+        });
+        if let Some(first) = first.filter(|_| !has_due_call) {
             let mut next = s.next();
             next.only(Only::Silence);
-            give(next, *first, StepKind::Fair);
+            self.give(next, first, StepKind::Fair, steps);
         }
+    }
+
+    fn give(&self, mut next: Next, given: Given, kind: StepKind, steps: &mut Events<'_>) {
+        self.dequeue(&mut next, given);
+        self.take_job_step(next, JobStep::Gets(given), kind, steps);
+    }
+
+    fn all_pairs(&self) -> Pairs {
+        [0..self.shape.nodes, 0..self.shape.nodes]
+    }
+
+    fn has_records(&self, s: &Rest, nodes: Range<usize>) -> bool {
+        s.nodes[nodes].iter().any(|cell| self.contents.outline(cell.state).has_records)
+    }
+
+    fn has_due_call(&self, s: &Rest) -> bool {
+        self.find_due(s, self.all_pairs(), &mut |kind, _| kind == Due::Repeated)
     }
 
     /// Finds the time limits that end early, and the calls that are lost or held up.
     pub(crate) fn call_faults(&self, s: &Rest, steps: &mut Events<'_>) {
-        for given in self.overdue(s, |_, _| true) {
+        for given in self.overdue(s, 0..self.shape.nodes, |_, _| true) {
             for next in self.spend_on_node(s, FaultKind::ExpiredPause, given.node.into()) {
                 self.take_job_step(next, JobStep::Gets(given), StepKind::Fault, steps);
             }
@@ -148,7 +199,7 @@ impl World {
         let can_learn = |node, record: &Handover| self.has_majority(s, node, record);
         self.scenario.options.one_at_a_time
             && self.shape.jobs
-            && !(self.overdue(s, can_learn).is_empty() && self.due_calls(s).repeated.is_empty())
+            && (!self.overdue(s, 0..self.shape.nodes, can_learn).is_empty() || self.has_due_call(s))
     }
 
     /// Returns whether a routine heartbeat may arrive on a link: see the option `one_order`.
@@ -160,7 +211,7 @@ impl World {
                 && self.links_in_use(s).find(has_news) == Some(link)
                 && !self.jobs_are_busy(s)
                 && !self.feeds_are_busy(s)
-                && self.due_calls(s).repeated.is_empty()
+                && !self.has_due_call(s)
     }
 
     pub(crate) fn records(&self, s: &Rest, node: usize) -> &[Handover] {
@@ -177,68 +228,65 @@ impl World {
                 .map(|(_, request)| request)
                 .filter(|given| usize::from(given.node) == from);
             for request in asked.filter(|request| !self.is_news(s, *request)) {
-                all.extend(self.sent_after(s, request).map(|(answer, _)| *answer));
+                all.extend(self.sent_after(s, request));
             }
         }
         all
     }
 
-    fn due_calls(&self, s: &Rest) -> Due {
-        let heads = self.call_queues(s).map(|queue| queue[0]);
-        let heads: Vec<_> =
-            heads.filter(|(from, it)| self.reaches(s, (*from).into(), it.node.into())).collect();
-        let mut due = Due { repeated: heads.iter().map(|(_, call)| *call).collect(), ..Due::default() };
-        for from in (0..self.shape.nodes).filter(|&node| s.runs(node) && !self.records(s, node).is_empty()) {
+    /// Returns whether `is_sought` accepts an input that is due between these nodes. It reads no node beyond that.
+    fn find_due(
+        &self,
+        s: &Rest,
+        [senders, receivers]: Pairs,
+        is_sought: &mut dyn FnMut(Due, Given) -> bool,
+    ) -> bool {
+        let is_for_them = |call: &Given| receivers.contains(&call.node.into());
+        let heads = || {
+            let heads = self.call_queues(s).map(|queue| queue[0]);
+            heads.filter(|(from, it)| self.reaches(s, (*from).into(), it.node.into()))
+        };
+        let mut queued =
+            heads().filter(|(from, call)| senders.contains(&(*from).into()) && is_for_them(call));
+        if queued.any(|(_, call)| is_sought(Due::Repeated, call)) {
+            return true;
+        }
+        for from in senders.filter(|&node| s.runs(node) && self.has_records(s, node..node + 1)) {
             let tidying = self.tidying(s, from).into_iter().map(|input| self.given(from, input));
-            due.tidying.extend(tidying.filter(|given| self.is_news(s, *given)));
-            if heads.iter().any(|(sender, call)| [*sender, call.node].contains(&(from as u8))) {
+            if tidying.filter(is_for_them).any(|it| self.is_news(s, it) && is_sought(Due::Tidying, it)) {
+                return true;
+            }
+            if heads().any(|(sender, call)| [sender, call.node].contains(&(from as u8))) {
                 continue;
             }
-            for (repetition, request) in self.requests(s, from) {
-                let add = |list: &mut Vec<Given>, call: Given| match self.shape.streams {
-                    true => list.extend((!list.contains(&repetition)).then_some(repetition)),
-                    false => list.push(call),
+            for (repetition, request) in self.requests(s, from).filter(|it| is_for_them(&it.1)) {
+                let mut is_it =
+                    |kind, call| is_sought(kind, if self.shape.streams { repetition } else { call });
+                let is_found = match self.is_news(s, request) {
+                    true => is_it(Due::Repeated, request),
+                    false => self.sent_after(s, request).filter(|it| self.is_news(s, *it)).any(|answer| {
+                        is_it(if self.only_tidies(s, answer) { Due::Tidying } else { Due::Repeated }, answer)
+                    }),
                 };
-                if self.is_news(s, request) {
-                    add(&mut due.repeated, request);
-                    continue;
+                if is_found {
+                    return true;
                 }
-                for (answer, call) in
-                    self.sent_after(s, request).filter(|(answer, _)| self.is_news(s, *answer))
-                {
-                    let is_closed = |it: &Handover| it.terms().job == call.job() && !it.is_open();
-                    let only_tidies =
-                        matches!(call, Call::Settled(_)) && self.records(s, from).iter().any(is_closed);
-                    add(if only_tidies { &mut due.tidying } else { &mut due.repeated }, *answer);
-                }
-            }
-            if !self.shape.streams {
-                due.once.extend(self.outcomes(s, from).filter(|given| self.is_news(s, *given)));
             }
         }
-        due
+        false
     }
 
     /// Returns the requests of a node that can arrive now, each behind the input that makes the node send it.
     fn requests<'a>(&'a self, s: &'a Rest, from: usize) -> impl Iterator<Item = (Given, Given)> {
         let inputs = [JobInput::Repeat].into_iter().chain(self.tidying(s, from));
         let inputs = inputs.map(move |input| self.given(from, input));
-        inputs.flat_map(move |input| self.sent_after(s, input).map(move |(request, _)| (input, *request)))
+        inputs.flat_map(move |input| self.sent_after(s, input).map(move |request| (input, request)))
     }
 
     /// Returns the calls that a node sends when it gets an input, as far as they can arrive now.
-    fn sent_after<'a>(&'a self, s: &'a Rest, given: Given) -> impl Iterator<Item = &'a (Given, Call)> {
-        let from = usize::from(given.node);
-        let step = self.contents.step_number(s.actor(from), In::Job(given.input()));
-        let sent = self.contents.calls.answer(step, |_| {
-            let calls = self.contents.outcome(step).jobs.iter().filter_map(|effect| match effect {
-                JobEffect::Call { to, call } => Some((self.call_to(from, to, call)?, call.clone())),
-                _ => None,
-            });
-            // Each process of a search keeps most of these lists, so they get no spare room.
-            calls.collect::<Box<[_]>>().into_vec()
-        });
-        sent.iter().filter(move |(call, _)| self.reaches(s, from, call.node.into()))
+    fn sent_after<'a>(&'a self, s: &'a Rest, given: Given) -> impl Iterator<Item = Given> {
+        let sent = self.calls_after(s, given).iter().copied();
+        sent.filter(move |call| self.reaches(s, given.node.into(), call.node.into()))
     }
 
     /// Returns the outcomes that a node may tell the voters, as far as they can arrive now. Only a leader
@@ -257,15 +305,15 @@ impl World {
         told.iter().copied().filter(move |call| self.reaches(s, from, call.node.into()))
     }
 
-    fn call_to(&self, from: usize, to: &crate::NodeId, call: &Call) -> Option<Given> {
-        let to = position_of(to).map(usize::from).filter(|&to| to != from)?;
-        Some(self.given(to, JobInput::Called { from: node_id(from), call: call.clone() }))
-    }
-
     /// Returns the time limits of the chosen records whose end would change their nodes.
-    fn overdue(&self, s: &Rest, is_chosen: impl Fn(usize, &Handover) -> bool) -> Vec<Given> {
+    fn overdue(
+        &self,
+        s: &Rest,
+        nodes: Range<usize>,
+        is_chosen: impl Fn(usize, &Handover) -> bool,
+    ) -> Vec<Given> {
         let mut all = Vec::new();
-        for node in (0..self.shape.nodes).filter(|&node| s.runs(node)) {
+        for node in nodes.filter(|&node| s.runs(node)) {
             let open =
                 self.records(s, node).iter().filter(|it| it.outcome().is_none() && is_chosen(node, it));
             all.extend(open.map(|record| self.given(node, JobInput::Overdue(record.terms().job))));
@@ -295,10 +343,6 @@ impl World {
             feed.as_ref()
                 .is_some_and(|it| !it.unread.is_empty() && s.runs(node) && self.open_both(s, node, it.source))
         })
-    }
-
-    fn is_news(&self, s: &Rest, given: Given) -> bool {
-        self.outcome_of(s, given).to != s.nodes[usize::from(given.node)].state
     }
 
     fn outcome_of(&self, s: &Rest, given: Given) -> &Outcome {

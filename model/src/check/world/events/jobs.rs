@@ -56,9 +56,9 @@ pub(crate) enum JobStep {
 impl World {
     /// Finds the steps of all connections and of the timers of jobs.
     pub(crate) fn job_moves(&self, s: &Rest, steps: &mut Events<'_>) {
-        self.call_moves(s, steps);
+        let nodes = steps.nodes.clone();
         for (n, connection) in (0..).zip(&self.traffic(s).connections) {
-            for end in 0..2 {
+            for end in (0..2).filter(|&end| nodes.contains(&connection.ends[end].node)) {
                 if self.can_read(s, connection, end) {
                     self.delivers(s, n, end as u8, steps);
                 }
@@ -76,7 +76,7 @@ impl World {
                 }
             }
         }
-        for node in (0..self.shape.nodes).filter(|&node| s.runs(node)) {
+        for node in nodes.filter(|&node| s.runs(node)) {
             for (n, job) in (0..).zip(self.jobs_at(s, node)) {
                 if let Some(input) = self.shape.streams.then(|| self.end_of_wait(s, node, job)).flatten() {
                     self.take_job_step(

@@ -21,6 +21,7 @@ mod old_copies;
 pub(super) mod operators;
 pub(super) mod pings;
 mod processes;
+pub(super) mod queries;
 mod repeated_setslot;
 pub(super) mod replication;
 pub(super) mod retries;

@@ -13,6 +13,9 @@ pub(crate) enum Section {
     Addresses,
     Invitations,
     Nodes,
+    Calls,
+    OverdueRecords,
+    LateTidying,
     Jobs,
     Operators,
     Transfers,
@@ -23,12 +26,15 @@ pub(crate) enum Section {
 
 impl Section {
     /// All sections, in the order of the steps.
-    pub(crate) const ALL: [Self; 11] = [
+    const ALL: [Self; 14] = [
         Self::Premises,
         Self::Pings,
         Self::Addresses,
         Self::Invitations,
         Self::Nodes,
+        Self::Calls,
+        Self::OverdueRecords,
+        Self::LateTidying,
         Self::Jobs,
         Self::Operators,
         Self::Transfers,
@@ -39,31 +45,53 @@ impl Section {
 
     /// Whether each of its steps belongs to one node, and is found only for [`Events::nodes`].
     pub(crate) fn is_of_nodes(self) -> bool {
-        matches!(self, Self::Nodes | Self::Clients | Self::FaultsOfNodes)
+        matches!(
+            self,
+            Self::Nodes
+                | Self::Calls
+                | Self::OverdueRecords
+                | Self::Jobs
+                | Self::Clients
+                | Self::FaultsOfNodes
+        )
     }
 }
 
 impl World {
     /// Finds all steps that do not deliver or lose a queued message, except for heartbeats.
     pub(crate) fn own_moves(&self, s: &Rest, steps: &mut Events<'_>) {
-        Section::ALL.into_iter().for_each(|section| self.moves_in(section, s, steps));
+        self.sections().for_each(|section| self.moves_in(section, s, steps));
+    }
+
+    /// Returns the sections that this world has.
+    pub(crate) fn sections(&self) -> impl Iterator<Item = Section> {
+        Section::ALL.into_iter().filter(|section| match section {
+            Section::Pings => self.shape.pings,
+            Section::Calls | Section::OverdueRecords | Section::LateTidying | Section::Jobs => {
+                self.shape.jobs
+            }
+            Section::FaultsOfNodes | Section::OtherFaults => self.shape.faults,
+            _ => true,
+        })
     }
 
     #[inline]
     pub(crate) fn moves_in(&self, section: Section, s: &Rest, steps: &mut Events<'_>) {
         match section {
             Section::Premises => self.test_liveness(s),
-            Section::Pings if self.shape.pings => self.unanswered(s, steps),
+            Section::Pings => self.unanswered(s, steps),
             Section::Addresses => self.wrong_addresses(s, steps),
             Section::Invitations => self.invitations(s, steps),
             Section::Nodes => self.node_moves(s, steps),
-            Section::Jobs if self.shape.jobs => self.job_moves(s, steps),
+            Section::Calls => self.call_moves(s, steps),
+            Section::OverdueRecords => self.overdue_records(s, steps),
+            Section::LateTidying => self.late_tidying(s, steps),
+            Section::Jobs => self.job_moves(s, steps),
             Section::Operators => self.in_turn(s, steps, Self::operator_moves),
             Section::Transfers => (0..s.transfers.len()).for_each(|n| self.transfer_moves(s, n, steps)),
             Section::Clients => self.in_turn(s, steps, Self::client_moves),
-            Section::FaultsOfNodes if self.shape.faults => self.in_turn(s, steps, Self::faults_of_nodes),
-            Section::OtherFaults if self.shape.faults => self.in_turn(s, steps, Self::other_faults),
-            Section::Pings | Section::Jobs | Section::FaultsOfNodes | Section::OtherFaults => {}
+            Section::FaultsOfNodes => self.in_turn(s, steps, Self::faults_of_nodes),
+            Section::OtherFaults => self.in_turn(s, steps, Self::other_faults),
         }
     }
 }

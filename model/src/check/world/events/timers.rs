@@ -110,9 +110,12 @@ impl World {
         let all = || 0..self.shape.nodes;
         let knows =
             |node: usize, peer: usize| self.contents.outline(s.nodes[node].state).knows >> peer & 1 == 1;
-        let has_news =
-            |node, peer| self.has_news_for(s, node, peer, false) || self.has_news_for(s, peer, node, true);
-        all().any(|node| all().any(|peer| knows(node, peer) && has_news(node, peer)))
+        let has_news = |from, to| {
+            knows(from, to) && self.has_news_for(s, from, to, false)
+                || knows(to, from) && self.has_news_for(s, from, to, true)
+        };
+        // In this order it reads the fewest nodes, if one of the first has something to learn.
+        all().any(|to| all().any(|from| has_news(from, to)))
     }
 
     /// Returns whether a replica's manual failover takes its next step without a message that is under

@@ -29,6 +29,8 @@ pub(super) enum Group {
     Fails(usize),
     /// A section, with the node whose steps are wanted if it has such steps.
     Own(Section, usize),
+    /// The calls from one node to another.
+    Calls(usize, usize),
     /// The property of all states with this number, at one node if it can be judged so. It has no steps.
     Property(usize, usize),
 }
@@ -43,9 +45,12 @@ impl World {
             all.extend(self.shape.faults.then_some(Group::Losses(link)));
         }
         all.extend(nodes.filter(|_| self.shape.fails).map(Group::Fails));
-        for section in Section::ALL {
+        for section in self.sections() {
             let nodes = if section.is_of_nodes() { self.shape.nodes } else { 1 };
-            all.extend((0..nodes).map(|node| Group::Own(section, node)));
+            match section {
+                Section::Calls => all.extend((0..nodes * nodes).map(|n| Group::Calls(n / nodes, n % nodes))),
+                _ => all.extend((0..nodes).map(|node| Group::Own(section, node))),
+            }
         }
         all
     }
@@ -86,6 +91,10 @@ impl World {
                     }
                 }
                 self.moves_in(section, s, steps);
+            }
+            Group::Calls(from, to) => {
+                (steps.nodes, steps.peers) = (from..from + 1, to..to + 1);
+                self.moves_in(Section::Calls, s, steps);
             }
             Group::Heartbeats(_) | Group::Losses(_) | Group::Property(..) => {}
         }
@@ -241,11 +250,12 @@ impl Search<'_> {
         }
 
         let cells = &state.nodes[..world.shape.nodes];
-        let of_contents = contents.into_iter().filter(|it| Some(it.1) != self.overlooked);
+        let of_contents = contents.into_iter().filter(|it| !(self.is_overlooked)(it.1));
         let of_contents = of_contents.filter_map(|(content, reading)| {
             let aspect = match reading {
                 Reading::Outline => Aspect::Outline,
                 Reading::Header => Aspect::Header,
+                Reading::Answer(query) => Aspect::Answer(self.engine.parts.queries.id(query)),
                 Reading::All => Aspect::Core,
             };
             // Any other content is a constant, or was computed from one that is read.
@@ -258,7 +268,7 @@ impl Search<'_> {
         for (level, aspect) in of_queue.into_iter().chain(of_contents).chain(written) {
             let variable = Variable { level: level as u8, aspect };
             let is_implied = |known: Variable| {
-                let is_of_core = matches!(aspect, Aspect::Outline | Aspect::Header);
+                let is_of_core = matches!(aspect, Aspect::Outline | Aspect::Header | Aspect::Answer(_));
                 known == variable || is_of_core && known == Variable { aspect: Aspect::Core, ..variable }
             };
             if !reads.iter().any(|(known, _)| is_implied(*known)) {
@@ -292,7 +302,11 @@ impl Search<'_> {
             match aspect {
                 Aspect::Outline => change.outline = value,
                 Aspect::Header => change.header = value,
-                Aspect::Core => *change = Change { core: value, outline: NONE, header: NONE, ..*change },
+                Aspect::Answer(query) => {
+                    change.answers = self.engine.parts.with_answer(change.answers, query, value)
+                }
+                // It implies the others, so none of them follows it.
+                Aspect::Core => *change = Change { core: value, ..Change::SAME },
                 _ => change.of_queue = Some((aspect, value)),
             }
         }

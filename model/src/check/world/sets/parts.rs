@@ -11,10 +11,11 @@ use crate::check::explore::{Interner, Mix, Table};
 use crate::check::scenario::MAX_NODES;
 use crate::check::world::World;
 use crate::check::world::events::links::{source, target};
+use crate::check::world::events::queries::Answer;
 use crate::check::world::state::{Cell, KeyCell, Label, Rest, Stage, TransferCell, WorldState};
 use crate::check::world::store::edit::Edit;
 use crate::check::world::store::messages::Messages;
-use crate::check::world::store::reads::Outline;
+use crate::check::world::store::reads::{Outline, Query};
 
 /// Stands for no number.
 pub(super) const NONE: u32 = u32::MAX;
@@ -71,6 +72,8 @@ impl Levels {
 pub(super) enum Aspect {
     Outline,
     Header,
+    /// The answer to the query with this number.
+    Answer(u32),
     Core,
     /// The next message of a link.
     First(u8),
@@ -88,6 +91,7 @@ impl Aspect {
             Self::Header => 1,
             Self::Core => 2,
             Self::Fails => 3,
+            Self::Answer(query) => (3 << 8) + query,
             Self::First(link) => 1 << 8 | u32::from(link),
             Self::Count(link) => 2 << 8 | u32::from(link),
         }
@@ -111,6 +115,8 @@ pub(super) struct Change {
     pub(super) core: u32,
     pub(super) outline: u32,
     pub(super) header: u32,
+    /// A list of queries with their answers.
+    pub(super) answers: u32,
     pub(super) of_queue: Option<(Aspect, u32)>,
     /// The local that takes the place of a core.
     pub(super) new_core: u32,
@@ -125,6 +131,7 @@ impl Change {
         core: NONE,
         outline: NONE,
         header: NONE,
+        answers: NONE,
         of_queue: None,
         new_core: NONE,
         edit: NONE,
@@ -144,6 +151,12 @@ pub(super) struct Parts<'w> {
     cores: Vec<Core>,
     core_locals: Map<Core, u32>,
     outlines: Interner<Outline, Mix>,
+    pub(super) queries: Interner<Query, Mix>,
+    answers: Interner<Answer<'w>, Mix>,
+    /// The answer to each query, by the numbers of the query and of a content.
+    answered: Table<(u32, u32), u32, Mix>,
+    /// Lists of answers, each as a query with its answer and the number of the rest of the list.
+    answer_lists: Interner<[u32; 3], Mix>,
     queues: Vec<Messages>,
     queue_locals: Map<Vec<u8>, u32>,
     items: Interner<u64, Mix>,
@@ -175,6 +188,10 @@ impl<'w> Parts<'w> {
             cores: Vec::new(),
             core_locals: Map::default(),
             outlines: Interner::new(),
+            queries: Interner::new(),
+            answers: Interner::new(),
+            answered: Table::new(),
+            answer_lists: Interner::new(),
             queues: Vec::new(),
             queue_locals: Map::default(),
             items: Interner::new(),
@@ -194,7 +211,9 @@ impl<'w> Parts<'w> {
     /// Estimates the memory of the tables that grow.
     pub(super) fn bytes(&self) -> usize {
         let entries = self.listeners.len() + self.changes.len() + self.edited.len();
-        300 * self.locals.len() + 80 * entries + 24 * self.normal_queues.len()
+        300 * self.locals.len()
+            + 80 * entries
+            + 24 * (self.normal_queues.len() + self.answered.len() + self.answer_lists.len())
     }
 
     #[inline]
@@ -280,12 +299,27 @@ impl<'w> Parts<'w> {
         match aspect {
             Aspect::Outline => self.local(local).outline,
             Aspect::Header => self.local(local).header,
+            Aspect::Answer(query) => *self.answered.answer((query, self.core(local)[0]), |&(_, content)| {
+                self.answers.id(self.world.answer(content, *self.queries.get(query)))
+            }),
             Aspect::Core => self.local(local).core,
             Aspect::First(link) => {
                 self.queue(local).first(link).map_or(0, |it| 1 + self.items.id(it.packed()))
             }
             Aspect::Count(link) => self.queue(local).on_link(link).count() as u32,
             Aspect::Fails => self.queue(local).fails.iter().fold(0, |all, bits| all | u32::from(*bits)),
+        }
+    }
+
+    /// Returns a list of answers with a further one.
+    pub(super) fn with_answer(&self, list: u32, query: u32, answer: u32) -> u32 {
+        self.answer_lists.id([query, answer, list])
+    }
+
+    fn has_answers(&self, local: u32, list: u32) -> bool {
+        list == NONE || {
+            let [query, answer, rest] = *self.answer_lists.get(list);
+            self.value(local, Aspect::Answer(query)) == answer && self.has_answers(local, rest)
         }
     }
 
@@ -341,6 +375,7 @@ impl<'w> Parts<'w> {
             [(change.core, local.core), (change.outline, local.outline), (change.header, local.header)];
         if needs.iter().any(|&(needed, value)| needed != NONE && needed != value)
             || change.of_queue.is_some_and(|(aspect, value)| self.value(from, aspect) != value)
+            || !self.has_answers(from, change.answers)
         {
             return None;
         }

@@ -84,8 +84,8 @@ pub(super) struct Search<'a> {
     /// For each property, the states that show its violation. A run has to reach the first one.
     pub(super) violations: Vec<Option<Vec<WorldState>>>,
     pub(super) bounds: BTreeSet<&'static str>,
-    /// A seeded mistake: reads of this kind are not noted.
-    pub(super) overlooked: Option<Reading>,
+    /// A seeded mistake: these reads are not noted.
+    pub(super) is_overlooked: fn(Reading) -> bool,
     /// By how many entries the diagrams may grow before the unused ones are freed, and the size at which that is.
     pub(super) garbage: usize,
     pub(super) next_collection: usize,
@@ -111,7 +111,7 @@ impl<'a> Search<'a> {
             new_steps: Vec::new(),
             violations: vec![None; properties.len()],
             bounds: BTreeSet::new(),
-            overlooked: None,
+            is_overlooked: |_| false,
             garbage,
             next_collection: garbage,
         }

@@ -29,8 +29,8 @@ const WORLD: &str = "valkey-empty-shard";
 #[test]
 fn a_step_that_reads_more_than_is_noted_is_caught() {
     assert!(is_exact(WORLD, |_| ()));
-    assert!(!is_exact(WORLD, |search| search.overlooked = Some(Reading::Header)));
-    assert!(!is_exact(WORLD, |search| search.overlooked = Some(Reading::All)));
+    assert!(!is_exact(WORLD, |search| search.is_overlooked = |it| it == Reading::Header));
+    assert!(!is_exact(WORLD, |search| search.is_overlooked = |it| it == Reading::All));
 }
 
 #[test]

@@ -22,7 +22,7 @@ use crate::check::world::verdict::tried::Answers;
 use crate::config::Config;
 use crate::input::{Input, Timer};
 use crate::message::Message;
-use crate::migration::{Call, JobCommand};
+use crate::migration::JobCommand;
 use crate::protocol::election::Validity;
 use crate::protocol::manual_failover::ManualFailover;
 use crate::protocol::own_slots::OwnSlots;
@@ -107,7 +107,7 @@ pub(crate) struct Contents {
     pub(crate) job_commands: BTreeMap<u16, JobCommand>,
     pub(crate) job_inputs: Interner<ForJobs>,
     /// The calls of hand-overs that a step sends, by its number.
-    pub(crate) calls: Table<u32, Vec<(Given, Call)>, Mix>,
+    pub(crate) calls: Table<u32, Box<[Given]>, Mix>,
     /// The calls in which a node may tell the outcomes of its records, by the number of its state.
     pub(crate) outcomes: Table<u32, Vec<Given>, Mix>,
     epoch_capacity: u64,

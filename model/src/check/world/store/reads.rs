@@ -4,6 +4,7 @@
 use std::cell::RefCell;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use super::traffic::Given;
 use crate::types::id::Epoch;
 
 /// The facts of a node that change rarely.
@@ -32,8 +33,25 @@ pub(crate) struct Outline {
 pub(crate) enum Reading {
     Outline,
     Header,
+    /// Its answer to a query.
+    Answer(Query),
     /// Its content and its `nodes.conf`.
     All,
+}
+
+/// A question about what an input would do to a node that has the keys of `mask`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) struct Query {
+    pub(crate) asks: Asks,
+    pub(crate) given: Given,
+    pub(crate) mask: u8,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) enum Asks {
+    IsNews,
+    OnlyTidies,
+    Calls,
 }
 
 thread_local! {
@@ -51,6 +69,18 @@ impl Watch {
         if self.0.load(Ordering::Relaxed) != 0 {
             note((content, reading));
         }
+    }
+
+    /// Notes a query in place of all that its `answer` reads.
+    #[inline]
+    pub(crate) fn note_only_answer<T>(&self, content: u32, query: Query, answer: impl FnOnce() -> T) -> T {
+        let reads = if self.0.load(Ordering::Relaxed) != 0 { READS.take() } else { None };
+        let answer = answer();
+        if reads.is_some() {
+            READS.set(reads);
+            note((content, Reading::Answer(query)));
+        }
+        answer
     }
 
     /// Runs `work`, and returns the contents that it has read, in the order of their first use.

@@ -84,12 +84,24 @@ pub(crate) struct Events<'a> {
     pub(crate) bytes: Vec<u8>,
     /// The nodes whose own steps are wanted.
     pub(crate) nodes: Range<usize>,
+    /// The nodes to which the wanted calls go.
+    pub(crate) peers: Range<usize>,
 }
 
 impl<'a> Events<'a> {
     pub(crate) fn new(world: &'a World, from: &'a Rest, sink: Sink<'a>) -> Self {
         let (link, nodes) = (HeartbeatLink::NONE, 0..world.shape.nodes);
-        Self { world, from, sink, wrong: 0, needs_silence: false, link, bytes: Vec::new(), nodes }
+        Self {
+            world,
+            from,
+            sink,
+            wrong: 0,
+            needs_silence: false,
+            link,
+            bytes: Vec::new(),
+            peers: nodes.clone(),
+            nodes,
+        }
     }
 
     /// Adds a step.
