@@ -74,6 +74,18 @@ pub(super) struct Stage {
     pub(super) reduction: Option<Reduction>,
 }
 
+impl Stage {
+    /// Returns an earlier search of the same world if a limit has ended this one before it came as far.
+    fn or_earlier(self, earlier: Self) -> Self {
+        if self.report.states < earlier.report.states { earlier } else { self }
+    }
+
+    fn lacks_run_of(&self, other: &Self) -> bool {
+        let mut found = other.findings.results.iter().filter(|it| it.story.is_some());
+        found.any(|it| self.findings.result(&it.name).is_none_or(|own| own.story.is_none()))
+    }
+}
+
 /// What the searches of one world share.
 pub(super) struct Stages<'a, 'l, 'm, F> {
     pub(super) method: Method<'m>,
@@ -117,12 +129,19 @@ impl<'a, F: FnMut(News<'_>)> Stages<'a, '_, '_, F> {
             }
         };
         let has_own_runs = adapted.reductions.is_empty() && !adapted.as_sets;
-        if has_own_runs
-            || hunter.borrow().adopt((&last.world, &last.report), &mut last.findings, &first.findings)
-        {
+        if has_own_runs {
+            return Ok((last.or_earlier(first), adapted));
+        }
+        if hunter.borrow().adopt((&last.world, &last.report), &mut last.findings, &first.findings) {
             return Ok((last, adapted));
         }
-        Ok((self.explore(boxed(written)?, usize::MAX)?.0, Adapted::default()))
+        let again = self.explore(boxed(written)?, usize::MAX)?.0.or_earlier(first);
+        // A run that needs the reductions is better than none.
+        Ok(if again.lacks_run_of(&last) && !last.lacks_run_of(&again) {
+            (last, adapted)
+        } else {
+            (again, Adapted::default())
+        })
     }
 
     /// Returns a search that judges what the method asks for, and reports its violations.
