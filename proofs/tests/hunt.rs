@@ -96,6 +96,18 @@ fn a_hunted_run_has_no_needless_gossip() {
     }
 }
 
+/// The cluster is too large for a search of all that can follow a step.
+#[test]
+#[ignore = "slow"]
+fn a_hunted_run_marks_the_step_that_does_the_harm() {
+    let text = include_str!("../ordinary/redis-setslot.toml").replace("\"A -> B: MOVE 1\", ", "");
+    let found = hunted(&Scenario::parse(&text).expect("a scenario"), &[], 20_000);
+    let events = &found.violation("S6m").expect("the key stays behind").events;
+    let marked = Vec::from_iter(events.iter().filter(|it| it.is_deciding).map(|it| &it.text));
+    assert_eq!(marked, ["operator at B: CLUSTER SETSLOT 1 NODE B"]);
+    assert!(events.iter().rev().take(10).all(|it| !it.is_deciding), "{found}");
+}
+
 #[test]
 fn a_hunt_takes_a_rule_and_properties_of_its_user() {
     struct NoVotes;

@@ -7,7 +7,7 @@ mod order;
 mod shorten;
 mod walk;
 
-use super::{Judged, World};
+use super::{Judged, World, WorldState};
 use crate::check::explore::{Bottoms, Counterexample, Finding, Outcome, Path, Property, Report};
 use crate::check::random::Random;
 use crate::check::scenario::Evidence;
@@ -22,6 +22,8 @@ const MAX_NODE_STATES: usize = 25_000;
 const MAX_LANDMARKS: usize = 20_000;
 /// The number of states in which a story looks for its deciding step. Those of a large world are dear.
 const MAX_SEARCHED: usize = 1_000;
+/// The number of walks that try to recover from a state, if that search has no answer.
+const PROBES: u64 = 16;
 
 /// A series of walks. Later ones begin where earlier ones have met something new.
 pub(in crate::check) struct Walks {
@@ -107,7 +109,28 @@ impl Walks {
             other.name() == violated.name()
                 || [**other, violated].iter().all(|it| walker.is_violated_at_rest(it, run.path.end()))
         };
-        results_of(&walker.world, &run, open.iter().filter(is_decided).map(|it| it.name()))
+        let mut results = results_of(&walker.world, &run, open.iter().filter(is_decided).map(|it| it.name()));
+        for story in results.iter_mut().filter_map(|it| it.story.as_mut()) {
+            let Some(property) = open.iter().find(|it| it.name() == story.property) else { continue };
+            let deciding =
+                walker.world.deciding_step(property.name(), &run.path, &|it| self.may_recover(it, property));
+            story
+                .events
+                .iter_mut()
+                .enumerate()
+                .for_each(|(at, event)| event.is_deciding = Some(at) == deciding);
+        }
+        results
+    }
+
+    /// Returns whether one of a few walks without faults and requests ends where a property holds.
+    fn may_recover(&self, from: &WorldState, property: &Property<World>) -> bool {
+        (0..PROBES).any(|seed| {
+            let mut run =
+                Counterexample { path: Path { start: from.clone(), steps: Vec::new() }, lasso: None };
+            self.walker.extend_run(&mut run, Order::fair(Random::new(seed, 0)), MAX_STEPS, &[property]);
+            !self.walker.is_violated_at_rest(property, run.path.end())
+        })
     }
 }
 

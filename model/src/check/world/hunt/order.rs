@@ -102,6 +102,11 @@ impl Order {
         }
     }
 
+    /// Draws an order that takes only fair steps.
+    pub(super) fn fair(random: Random) -> Self {
+        Self { budgets: Default::default(), stale_distance: 0, ..Self::drawn(random) }
+    }
+
     /// Makes the random choices of the next step.
     pub(super) fn roll(&mut self) {
         let mut happens = |distance: u64| distance > 0 && self.random.below(distance) == 0;

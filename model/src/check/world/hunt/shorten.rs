@@ -9,6 +9,8 @@ use crate::check::world::{Move, World, WorldState};
 
 /// The number of states after which no further attempt begins.
 const MAX_VISITED: usize = 20_000;
+/// The number of steps by which a run may grow, so that a replica does not lag.
+const MAX_ADDED: usize = 4;
 
 impl Walker {
     /// Returns a run that violates the property too, with as few faults, steps and gossip as were found.
@@ -27,7 +29,45 @@ impl Walker {
             }
             at += 1;
         }
+        // A real replica hears of its master's slots at once, unless a replay cuts its stream.
+        let mut at = 0;
+        while at < run.path.steps.len() {
+            if let Some(prompter) = self.without_lag(&run, at, property) {
+                run = prompter;
+            }
+            at += 1;
+        }
         run
+    }
+
+    /// Repeats a run in which a replica hears of the slots that its master has changed in the step before this one.
+    fn without_lag(
+        &self,
+        run: &Counterexample<World>,
+        at: usize,
+        property: &Property<World>,
+    ) -> Option<Counterexample<World>> {
+        let (world, [last, next]) = (&self.world, [&run.path.steps[at.checked_sub(1)?], &run.path.steps[at]]);
+        let Move::Command { .. } = last.action.what else { return None };
+        let before = at.checked_sub(2).map_or(&run.path.start, |at| &run.path.steps[at].state);
+        let has_news = |master: usize| {
+            world.contents.configs[master].rules.replicas_know_open_slots
+                && before.nodes[master].state != last.state.nodes[master].state
+        };
+        let reads_slots = |what| match what {
+            Move::Resync { node } => {
+                world.source_of_data(before, node.into()).is_some_and(|it| has_news(it.into()))
+            }
+            _ => false,
+        };
+        if reads_slots(next.action.what) {
+            return None;
+        }
+        let mut path = prefix(&run.path, at);
+        let step = self.least_step(path.end(), |(what, _)| reads_slots(what).then_some(()), |_, _| ()).step?;
+        path.steps.push(step);
+        self.go_on_like(run, path, at, property)
+            .filter(|it| length(it).0 <= length(run).0 && length(it).1 <= length(run).1 + MAX_ADDED)
     }
 
     /// Repeats a run without the gossip of one heartbeat. Returns `None` unless that costs less.

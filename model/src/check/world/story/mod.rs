@@ -25,7 +25,7 @@ use facts::{Change, Fact, Scene, Topic};
 /// An explanation of the words in a transcript.
 pub const LEGEND: &str = "\
 How to read the steps
-  => 7         the deciding step: from here on the property stays violated, in whatever order messages arrive
+  => 7         the deciding step: from here on the property stays violated, in each order of messages that was tried
   (fault)      a fault that the world allows; everything else happens without one
   3 -> 4       a value before and after the step; what is not shown has not changed
   B: epoch     config epoch of B, as B knows it; \"B: A's epoch\" is what B has recorded of A
@@ -89,7 +89,7 @@ impl World {
     pub fn story(&self, property: &str, found: &Counterexample<Self>) -> Story {
         let fixed = self.with_fixed_names(found);
         let found = fixed.as_ref().unwrap_or(found);
-        let deciding = self.deciding_step(property, &found.path);
+        let deciding = self.deciding_step(property, &found.path, &|_| true);
         let mut events = Vec::new();
         let start = self.scene_at_start(&found.path.start);
         self.tell_path(&found.path, &mut events);
@@ -179,7 +179,7 @@ impl World {
         if complaint.is_empty() {
             return Err(format!("{} is not violated after the last step", property_as_subject(property)));
         }
-        if self.is_judged_at_rest(property) && self.may_end_well(property, path.end(), &mut HashSet::new()) {
+        if self.is_judged_at_rest(property) && self.may_end_well(property, path.end()) {
             return Err(format!(
                 "{} is violated for the moment, but the cluster can still recover",
                 property_as_subject(property)
@@ -190,18 +190,27 @@ impl World {
 
     /// Returns the position of the deciding step, from which on a property is violated for good. It
     /// is violated there, and at every end that can be reached without further faults and requests
-    /// of clients. `None` if that is so from the start.
-    fn deciding_step(&self, property: &str, path: &Path<Self>) -> Option<usize> {
+    /// of clients. `None` if that is so from the start. Where there are too many states to tell, `may_recover` is asked.
+    pub(super) fn deciding_step(
+        &self,
+        property: &str,
+        path: &Path<Self>,
+        may_recover: &dyn Fn(&WorldState) -> bool,
+    ) -> Option<usize> {
         let last = path.steps.len().checked_sub(1)?;
         if self.complaint(property, path.end()).is_none() || !self.is_judged_at_rest(property) {
             return Some(last);
         }
-        let mut hopeless = HashSet::new();
+        let is_well = |s: &WorldState| self.complaint(property, s).is_none();
+        let (mut hopeless, mut is_large) = (HashSet::new(), false);
         for step in (0..=last).rev() {
             let before = step.checked_sub(1).map_or(&path.start, |i| &path.steps[i].state);
-            if self.complaint(property, before).is_none()
-                || self.may_end_well(property, before, &mut hopeless)
-            {
+            if is_well(before) {
+                return Some(step);
+            }
+            let answer = (!is_large).then(|| self.can_rest_where(is_well, before, &mut hopeless)).flatten();
+            is_large = answer.is_none();
+            if answer.unwrap_or_else(|| may_recover(before)) {
                 return Some(step);
             }
         }
@@ -209,14 +218,14 @@ impl World {
     }
 
     /// Returns whether fair steps lead from a state to a state at rest in which a property holds.
-    /// After [`MAX_SEARCHED`] states the answer is yes. States that cannot reach such an end are
-    /// added to `hopeless`.
-    fn may_end_well(&self, property: &str, from: &WorldState, hopeless: &mut HashSet<WorldState>) -> bool {
-        self.can_rest_where(|s| self.complaint(property, s).is_none(), from, hopeless).unwrap_or(true)
+    /// After [`MAX_SEARCHED`] states the answer is yes.
+    fn may_end_well(&self, property: &str, from: &WorldState) -> bool {
+        self.can_rest_where(|s| self.complaint(property, s).is_none(), from, &mut HashSet::new())
+            .unwrap_or(true)
     }
 
     /// Returns whether fair steps lead from a state to a state at rest that `is_well` accepts, or `None`
-    /// if that is still open after [`MAX_SEARCHED`] states.
+    /// if that is still open after [`MAX_SEARCHED`] states. States that cannot reach such an end are added to `hopeless`.
     pub(super) fn can_rest_where(
         &self,
         is_well: impl Fn(&WorldState) -> bool,
