@@ -25,12 +25,19 @@ fn is_exact(name: &str, prepare: fn(&mut Search<'_>)) -> bool {
 }
 
 const WORLD: &str = "valkey-empty-shard";
+const HAND_OVER: &str = "handover";
 
 #[test]
 fn a_step_that_reads_more_than_is_noted_is_caught() {
     assert!(is_exact(WORLD, |_| ()));
     assert!(!is_exact(WORLD, |search| search.is_overlooked = |it| it == Reading::Header));
     assert!(!is_exact(WORLD, |search| search.is_overlooked = |it| it == Reading::All));
+}
+
+#[test]
+fn an_answer_that_is_not_noted_is_caught() {
+    assert!(is_exact(HAND_OVER, |_| ()));
+    assert!(!is_exact(HAND_OVER, |search| search.is_overlooked = |it| matches!(it, Reading::Answer(_))));
 }
 
 #[test]
