@@ -823,6 +823,11 @@ fn lay_over(below: &mut toml::Table, above: toml::Table) {
     }
 }
 
+/// Returns the position whose address stands for those that a node has left. [`MAX_NODES`] is that of a second node.
+pub(crate) fn former_place_of(position: usize) -> usize {
+    MAX_NODES + 1 + position
+}
+
 /// Returns the address of the node at a position: IP and port.
 pub(crate) fn address_of(position: usize) -> (String, u16) {
     (format!("10.0.0.{}", position + 1), 7000)

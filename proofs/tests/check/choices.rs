@@ -1,4 +1,4 @@
-//! Tests the choices of a file that a verdict names, and the lines STOP and START.
+//! Tests the choices of a file that a verdict names, and the lines STOP, SHUTDOWN and START.
 
 use slotproof_model::check::scenario::{Evidence, Scenario};
 use slotproof_model::check::world::{Findings, World};
@@ -79,6 +79,47 @@ fn a_rolling_update_needs_its_failover() {
 }
 
 #[test]
+fn a_shutdown_saves_the_data() {
+    let files = "[streams]\nwrites = 0\nfiles = 'snapshot'";
+    for (end, is_lost) in [("STOP", true), ("SHUTDOWN", false)] {
+        let text = shard_with(&format!("'R: STOP', 'A: {end}', 'A: START', 'wait A.up'"), files);
+        let found = checked(Scenario::parse(&text).expect("a scenario"));
+        assert_eq!(found.violation("S6").is_some(), is_lost, "{text}\n{found}");
+        assert!(found.untried.is_empty(), "{found}");
+    }
+}
+
+/// Returns whether a shard with this script can reach a state.
+fn can_reach(script: &str, state: &str, more: &str) -> bool {
+    let text = shard_with(script, &format!("[[reach]]\nname = 'it'\nstate = '{state}'\n{more}"));
+    let text = format!("clients = 1\n{}", text.replace(", unsaved_at = ['A']", ""));
+    let found = checked(Scenario::parse(&text).expect("a scenario"));
+    found.result("it").expect("a result").story.is_some()
+}
+
+#[test]
+fn a_shutdown_waits_for_a_replica_that_runs() {
+    let is_behind = "A.down && A.copy(k) != R.copy(k)";
+    assert!(can_reach("'A: STOP'", is_behind, ""));
+    assert!(!can_reach("'A: SHUTDOWN'", is_behind, ""));
+    assert!(can_reach("'A: SHUTDOWN'", "A.down", ""));
+    assert!(can_reach("'R: STOP', 'A: SHUTDOWN'", is_behind, ""));
+}
+
+#[test]
+fn peers_learn_a_new_address_unless_they_have_moved_too() {
+    let is_lost = "operator(1).done && A.up && R.up && !R.sees(A).right_address";
+    let [one, both] = [
+        "'A: STOP', 'A: START NEW-ADDRESS'",
+        "'A: STOP', 'R: STOP', 'A: START NEW-ADDRESS', 'R: start new-address'",
+    ];
+    assert!(!can_reach("'A: STOP', 'A: START'", is_lost, ""));
+    assert!(can_reach(one, is_lost, ""));
+    assert!(!can_reach(one, is_lost, "at_rest = true"));
+    assert!(can_reach(both, is_lost, "at_rest = true"));
+}
+
+#[test]
 fn a_stopped_node_stays_down_and_is_suspected() {
     let script = "'A: STOP', 'wait R.sees(A).pfail', 'wait A.up', 'A: START'";
     let found = checked(Scenario::parse(&shard_with(script, "")).expect("a scenario"));
@@ -100,6 +141,8 @@ fn wrong_lines_about_processes_are_refused() {
         ("A: START", "wants a line `A: STOP`"),
         ("A: RESTART", "write `A: STOP`"),
         ("A: STOP NOW", "without arguments"),
+        ("A: START NEW-ADDRESS", "wants a line `A: STOP`"),
+        ("R: START AT 10.0.0.9", "START or START NEW-ADDRESS"),
     ] {
         let text = shard_with(&format!("'R: STOP', 'R: START', '{line}'"), "");
         let mistake = Scenario::parse(&text).expect_err(line).0;

@@ -255,6 +255,8 @@ impl<'a> Player<'a> {
             Deed::Changes { at, key, writes, asking } => self.change(n, *at, *key, *writes, *asking)?,
             Deed::SentOn { at, key, asking, to: Some(to) } => self.sent_on(*at, *key, *asking, *to)?,
             Deed::Crashes { node, power, .. } => {
+                // A node that shuts down saves its data.
+                self.act_on_data(n)?;
                 self.prepare_restart(n, *node)?;
                 self.stage.cluster.nodes[*node].kill();
                 self.stage.bus.ended(*node, &self.stage.world.letters(self.states[n + 1]));

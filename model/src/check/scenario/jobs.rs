@@ -153,6 +153,7 @@ impl Scenario {
                 "`migration_writes = 1` in [options] beside [streams], which has the budget `writes`"
             }
             true if self.faults.given().any(|kind| kind == FaultKind::TakenAddress) => "no `taken_addresses`",
+            true if self.changes_addresses() => "no `START NEW-ADDRESS`",
             true if self.nodes.iter().flat_map(|node| &node.believes).any(|it| it.address_of.is_some()) => {
                 "no `address_of`"
             }

@@ -14,6 +14,8 @@ use crate::types::id::NodeId;
 ///   names in the protocol. A refusal stops the operator. With `B?: ...` the operator goes on after
 ///   a refusal. With `B~: ...` it tries again until the command is accepted.
 /// - `A: PUBLISH` makes a client publish a message, which goes to all nodes.
+/// - `A: SHUTDOWN` is a STOP that waits for the replicas, and saves the data. `A: START NEW-ADDRESS` is a START
+///   after which nothing answers at the address that the peers know.
 /// - `A: STOP` ends the process of A as a crash does, and A stays down. `A: START` lets it start again
 ///   from its files. The operator does not wait for that: add `wait A.up`.
 /// - `wait C.sees(A).epoch >= 4` waits until the condition holds. It is written like a condition of
@@ -31,11 +33,11 @@ use crate::types::id::NodeId;
 ///   the nodes have, and `A -> B: CANCEL` cancels it. Both are refused if the rules have none.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ScriptStep {
-    /// A CLUSTER command, PUBLISH, STOP or START.
+    /// A CLUSTER command, PUBLISH, STOP, SHUTDOWN or START.
     Command {
         /// The position of the node that gets the command.
         at: usize,
-        /// The input that the node receives. It is a placeholder for STOP and START, and if
+        /// The input that the node receives. It is a placeholder for STOP, SHUTDOWN and START, and if
         /// [`ScriptStep::is_job_command`] holds.
         input: Input,
         /// The command as the script has it.
@@ -65,16 +67,31 @@ pub enum ScriptStep {
 pub(crate) enum ProcessCommand {
     Stop,
     Start,
+    Shutdown,
+    StartAtNewAddress,
+}
+
+/// The words of each such command.
+const PROCESS_COMMANDS: [(&str, ProcessCommand); 4] = [
+    (STOP, ProcessCommand::Stop),
+    (SHUTDOWN, ProcessCommand::Shutdown),
+    (START, ProcessCommand::Start),
+    ("START NEW-ADDRESS", ProcessCommand::StartAtNewAddress),
+];
+
+impl ProcessCommand {
+    /// Whether it is the other command, or a special form of it.
+    pub(crate) fn is(self, other: Self) -> bool {
+        self == other
+            || matches!((self, other), (Self::Shutdown, Self::Stop) | (Self::StartAtNewAddress, Self::Start))
+    }
 }
 
 impl ScriptStep {
-    /// Returns the node and the command of a line with STOP or START.
+    /// Returns the node and the command of a line with STOP, SHUTDOWN or START.
     pub(crate) fn process_command(&self) -> Option<(usize, ProcessCommand)> {
-        match self {
-            Self::Command { at, text, .. } if text == STOP => Some((*at, ProcessCommand::Stop)),
-            Self::Command { at, text, .. } if text == START => Some((*at, ProcessCommand::Start)),
-            _ => None,
-        }
+        let Self::Command { at, text, .. } = self else { return None };
+        PROCESS_COMMANDS.iter().find(|(words, _)| words == text).map(|(_, command)| (*at, *command))
     }
 
     /// Whether this step was read from a `line` with `settle` or JOURNAL. The released type cannot hold that.
@@ -115,7 +132,7 @@ pub enum Refusal {
 }
 
 /// The commands that a script may give, each with its form.
-const COMMANDS: [(&str, &str); 18] = [
+const COMMANDS: [(&str, &str); 19] = [
     ("SETSLOT", SETSLOT),
     (
         "SETSLOTSRANGE",
@@ -136,10 +153,12 @@ const COMMANDS: [(&str, &str); 18] = [
     ("FAILOVER", "FAILOVER [FORCE|TAKEOVER]"),
     (PUBLISH, PUBLISH),
     (STOP, STOP),
-    (START, START),
+    (SHUTDOWN, SHUTDOWN),
+    (START, "START or START NEW-ADDRESS"),
 ];
 
 const STOP: &str = "STOP";
+const SHUTDOWN: &str = "SHUTDOWN";
 const START: &str = "START";
 
 /// The command without its arguments: the channel and the text of a message make no difference to
@@ -188,7 +207,12 @@ impl Scenario {
     /// Returns the nodes to which some script gives this command, as bits.
     pub(crate) fn nodes_told_to(&self, command: ProcessCommand) -> u8 {
         let given = self.all_steps().filter_map(|step| step.process_command());
-        given.filter(|(_, it)| *it == command).fold(0, |bits, (node, _)| bits | 1 << node)
+        given.filter(|(_, it)| it.is(command)).fold(0, |bits, (node, _)| bits | 1 << node)
+    }
+
+    /// Whether a script lets a node start at a new address.
+    pub(crate) fn changes_addresses(&self) -> bool {
+        self.nodes_told_to(ProcessCommand::StartAtNewAddress) != 0
     }
 
     /// Whether a fault or a script may end the process of a node.
@@ -256,7 +280,7 @@ impl Scenario {
                 "there is no command {word:?}: clients write and delete keys, so add `clients = 1`"
             ));
         }
-        if ["SHUTDOWN", "RESTART"].contains(&word.as_str()) {
+        if word == "RESTART" {
             return wrong(format!(
                 "there is no command {word:?}: write `{name}: STOP`, and then `{name}: START`"
             ));
@@ -272,11 +296,12 @@ impl Scenario {
                 names.join(", ")
             ));
         };
-        if word == STOP || word == START {
-            if words.len() > 1 {
+        if [STOP, SHUTDOWN, START].contains(&word.as_str()) {
+            let text = words.join(" ").to_ascii_uppercase();
+            if PROCESS_COMMANDS.iter().all(|(words, _)| *words != text) {
                 return wrong(format!("it reads {form}, without arguments"));
             }
-            return Ok(ScriptStep::Command { at, input: PLACEHOLDER, text: word, refusal });
+            return Ok(ScriptStep::Command { at, input: PLACEHOLDER, text, refusal });
         }
         let text = what.to_string();
         if word == PUBLISH {

@@ -100,7 +100,8 @@ pub(super) fn build(mut scenario: Scenario, identity: u64) -> Result<World, Scen
     let symmetry = Symmetry::new(&scenario)?;
     let suspectable =
         scenario.options.suspicion_of.as_ref().map_or(Ok(u8::MAX), |names| scenario.nodes_as_bits(names))?;
-    let recycled = scenario.nodes.iter().flat_map(|n| &n.believes).any(|b| b.address_of.is_some());
+    let recycled = scenario.nodes.iter().flat_map(|n| &n.believes).any(|b| b.address_of.is_some())
+        || scenario.changes_addresses();
     let steps = lines().count();
     let mut world = World {
         tried: Tried::new(steps, |property| scenario.expect.contains_key(property)),

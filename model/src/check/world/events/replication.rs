@@ -134,22 +134,23 @@ impl World {
 
     /// Finds the step in which a replica that waits for all data of its master has them.
     fn catches_up(&self, s: &Rest, node: usize, steps: &mut Events<'_>) {
-        let (cell, facts) = (s.nodes[node], self.contents.facts(s.nodes[node].state));
-        // The replication stream also contains the slots of the master.
-        let has_all = |master: u8| {
-            let changes = |told| self.contents.step(s.actor(node), told).changes(cell.state);
-            let is_told = self.told_of_slots(s, master).is_none_or(|told| !changes(told));
-            is_told
-                && !facts.shell.awaits_full_sync
-                && !self.lacks_setslot(s, node)
-                && s.keys.iter().all(|k| k.memory[node] == k.memory[usize::from(master)])
-        };
+        let facts = self.contents.facts(s.nodes[node].state);
         let waits = matches!(facts.manual, ManualFailover::CatchingUp(_))
             || facts.state.is_outdated() && facts.replica_of.is_some_and(|m| s.runs(usize::from(m)));
-        if waits && facts.replica_of.is_some_and(has_all) {
+        if waits && facts.replica_of.is_some_and(|master| self.has_all_data(s, node, master)) {
             let doing = (Move::HasAllData { node: node as u8 }, StepKind::Fair);
             self.take_step(s.next(), node, In::HasAllData, doing, steps);
         }
+    }
+
+    /// Returns whether a replica has the keys of a master, and what its stream says of slots.
+    pub(super) fn has_all_data(&self, s: &Rest, node: usize, master: u8) -> bool {
+        let state = s.nodes[node].state;
+        self.told_of_slots(s, master)
+            .is_none_or(|told| !self.contents.step(s.actor(node), told).changes(state))
+            && !self.contents.facts(state).shell.awaits_full_sync
+            && !self.lacks_setslot(s, node)
+            && s.keys.iter().all(|k| k.memory[node] == k.memory[usize::from(master)])
     }
 
     /// Returns what a master tells its replicas of its slots, if its rules say so. If an operator is

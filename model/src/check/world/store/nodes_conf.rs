@@ -6,7 +6,7 @@ use super::reads::Reading;
 use crate::check::world::{World, WorldState};
 use crate::config::Config;
 use crate::migration::Handover;
-use crate::state::{NodeState, Saved};
+use crate::state::{NodeState, Saved, SavedNode};
 use crate::types::id::NodeId;
 use crate::types::shard_id::ShardId;
 
@@ -32,6 +32,11 @@ impl NodesConf {
             handovers,
             replaced_by: state.replaced_by,
         }
+    }
+
+    pub(crate) fn peers_mut(&mut self) -> impl Iterator<Item = &mut SavedNode> {
+        let me = self.saved.me;
+        self.saved.nodes.iter_mut().filter(move |it| it.id != me)
     }
 
     /// Returns the state of a node that has read this file.

@@ -1,7 +1,8 @@
 //! Describes the steps that only a replay can force which holds the replication streams back: those of
 //! streams and data files, and those of a new node at the address of a dead one.
 
-use crate::check::scenario::{FaultKind, Incident};
+use super::deeds::NO_NEW_ADDRESS;
+use crate::check::scenario::{FaultKind, Incident, ProcessCommand};
 use crate::check::world::events::addresses::{COPIES_DATA, HEARS_PONG};
 use crate::check::world::events::streams::DataStep;
 use crate::check::world::state::WorldState;
@@ -46,6 +47,9 @@ impl World {
                 Some(DataDeed::Reads { node: node.into() })
             }
             Move::Data { node, step: Saves | Syncs } => Some(DataDeed::Saves { node: node.into() }),
+            Move::Process { node, command: ProcessCommand::Shutdown, .. } if self.shape.streams => {
+                Some(DataDeed::Saves { node: node.into() })
+            }
             Move::Fault(Incident { kind: FaultKind::TakenAddress, event, node, peer }) => {
                 let (node, peer) = (usize::from(node), usize::from(peer));
                 Some(match event {
@@ -63,6 +67,9 @@ impl World {
     pub fn cannot_replay_with_held_streams(&self, step: &Step, to: &WorldState) -> Option<String> {
         let why = match step.what {
             Move::Fault(Incident { kind: FaultKind::TakenAddress, .. }) => return None,
+            Move::Process { command: ProcessCommand::StartAtNewAddress, .. } => {
+                return Some(NO_NEW_ADDRESS.into());
+            }
             _ if !self.shape.streams => return self.cannot_replay(step),
             _ if self.shape.jobs => "hold a job in each of its stages, as a world with [streams] does".into(),
             Move::Fault(incident) if deed_of_fault(incident).is_none() => {

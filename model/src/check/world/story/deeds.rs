@@ -92,6 +92,8 @@ pub enum Deed {
     Nothing,
 }
 
+pub(super) const NO_NEW_ADDRESS: &str = "a live replay cannot give a node a new address";
+
 impl World {
     /// Returns what a step means for the nodes. In a world with an atomic migration, ask
     /// [`World::job_deed`] first.
@@ -180,7 +182,9 @@ impl World {
                 Deed::Copies { node: n(node) }
             }
             Move::Fail { node, subject, .. } => Deed::ToldFail { node: n(node), subject: n(subject) },
-            Move::Process { node, command: ProcessCommand::Stop, .. } if !self.is_down(s, n(node)) => {
+            Move::Process { node, command, .. }
+                if command.is(ProcessCommand::Stop) && !self.is_down(s, n(node)) =>
+            {
                 Deed::Crashes { node: n(node), power: false, for_good: false }
             }
             Move::SendHeader { .. }
@@ -216,6 +220,9 @@ impl World {
             return Some(
                 "a live replay cannot bring about `votes_leave_early` or `best_effort_saves`".into(),
             );
+        }
+        if matches!(step.what, Move::Process { command: ProcessCommand::StartAtNewAddress, .. }) {
+            return Some(NO_NEW_ADDRESS.into());
         }
         if matches!(step.what, Move::Journal { restores_at: Some(_), .. }) {
             return Some("a live replay cannot restore a key from a journal".into());

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use crate::check::scenario::former_place_of;
 use crate::check::world::World;
 use crate::check::world::events::links;
 use crate::check::world::state::{Disk, Label, Life, OperatorPhase, Stage, WorldState};
@@ -195,6 +196,10 @@ impl World {
             list.condition("", "in handshake with a node");
         }
         for &(peer, there) in &self.contents.facts(cell.state).wrong_addresses {
+            if usize::from(there) == former_place_of(peer.into()) {
+                list.condition("", format!("has an old address of {}", self.name(peer)));
+                continue;
+            }
             let there =
                 if usize::from(there) < self.shape.nodes { self.name(there) } else { "a second node" };
             list.condition(format!("looks for {} at the address of", self.name(peer)), there);

@@ -96,6 +96,10 @@ impl World {
             Move::Command { operator } => self.tell_command(s, operator),
             Move::Process { operator, node, command } => match command {
                 ProcessCommand::Stop => format!("{} stops {}", self.operator(operator), n(node)),
+                ProcessCommand::Shutdown => format!("{} shuts {} down", self.operator(operator), n(node)),
+                ProcessCommand::StartAtNewAddress => {
+                    format!("{} lets {} start at a new address", self.operator(operator), n(node))
+                }
                 ProcessCommand::Start => format!("{} lets {} start", self.operator(operator), n(node)),
             },
             Move::Repeats { node, operator } => {

@@ -207,13 +207,21 @@ impl Scenario {
     fn assumes(&self) -> Vec<String> {
         let settles =
             self.settles().then(|| "an operator can wait until no message is under way (`settle`)".into());
+        let moves = self.changes_addresses().then(|| {
+            "a node gets a new address when no message is under way, and clients find it there (`NEW-ADDRESS`)".into()
+        });
         let wakes = self.has_any_long_pauses().then(|| {
             "pauses outlast the node timeout, and running replicas answer in time after them (`long_pauses`)".into()
         });
         let pauses = (0..self.nodes.len()).any(|node| self.pauses_reads(node));
         let pauses = pauses.then(|| "a pause holds reads too, as in no real server (`pauses_reads`)".into());
-        let of_options =
-            self.option_rows().filter_map(|row| row.assumed).chain(settles).chain(wakes).chain(pauses);
+        let of_options = self
+            .option_rows()
+            .filter_map(|row| row.assumed)
+            .chain(settles)
+            .chain(moves)
+            .chain(wakes)
+            .chain(pauses);
         of_options.chain(Assumption::of(self).map(ToString::to_string)).collect()
     }
 }

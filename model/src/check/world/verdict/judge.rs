@@ -244,7 +244,9 @@ impl World {
     fn awaits_start(&self, s: &Rest, node: usize) -> bool {
         let mut lines = self.scripts.iter().flat_map(|it| it.lines.iter().flatten());
         s.nodes[node].life == Life::Stopped
-            && lines.any(|it| it.process_command() == Some((node, ProcessCommand::Start)))
+            && lines.any(|it| {
+                it.process_command().is_some_and(|(at, it)| at == node && it.is(ProcessCommand::Start))
+            })
     }
 
     /// Says what is wrong with a step by a property of steps.
