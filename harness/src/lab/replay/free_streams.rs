@@ -22,6 +22,11 @@ impl Player<'_> {
         Ok(())
     }
 
+    /// Whether the stream of a replica of this master is cut in the present step.
+    pub(super) fn has_cut_off_replica(&self, master: usize) -> bool {
+        self.cut_off.iter().any(|&replica| self.master_of(self.begun.len() - 1, replica) == Some(master))
+    }
+
     fn cut_stream(&mut self, replica: usize) -> Result<(), Trouble> {
         // The replica can't connect again, because the master has no password.
         self.stage.set(replica, "masterauth", "none")?;

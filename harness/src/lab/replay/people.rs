@@ -61,6 +61,10 @@ impl Player<'_> {
                 std::thread::sleep(time::CRON);
                 Ok(())
             }
+            (Value::Error(e), None) if e.starts_with("NOREPLICAS") && self.has_cut_off_replica(at) => {
+                let why = "a replay cannot cut a stream between the announcement of a new slot and the report of it";
+                Err(Trouble::Impossible(why.into()))
+            }
             (Value::Error(e), None) => Err(Trouble::Differs(format!("{} refuses: {e}", self.name(at)))),
             (Value::Error(_), Some(_)) | (_, None) => Ok(()),
             (_, Some(why)) => Err(Trouble::Differs(format!(

@@ -182,6 +182,13 @@ impl Player<'_> {
             stage.data.iter().for_each(|data| data.hold_acks(master, false));
             return self.waiting.remove(at).operator.read();
         }
+        // In the story, `repl-timeout` has ended the connection of a replica beyond a partition.
+        let state = self.states[self.begun.len() - 1];
+        let is_away =
+            |node| stage.master_of(state, node) == Some(master) && stage.world.separates(state, node, master);
+        if refused.is_none() && (0..stage.ids.len()).any(is_away) {
+            stage.text(master, &["CLIENT", "KILL", "TYPE", "replica"])?;
+        }
         // No replica has run it in the story, so none gets it here.
         let timeout = if is_timeout(refused) { "1" } else { "2000" };
         stage.cluster.nodes[master].connect()?.call(&with_timeout(words, timeout))
