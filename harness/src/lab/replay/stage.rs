@@ -11,7 +11,7 @@ use slotproof_model::check::scenario::DataFiles;
 use slotproof_model::check::world::{Deed, StreamProgress, World, WorldState};
 use slotproof_model::{Address, Flags, Heartbeat, NoStamps, NodeId, Rules, Saved, Timer, nodes_conf};
 
-use super::bus::Bus;
+use super::bus::{Bus, names_only};
 use super::data::DataLines;
 use super::frame::Frame;
 use super::jobs::Gate;
@@ -109,8 +109,27 @@ impl<'a> Stage<'a> {
             stage.replace_file(node, &state.saved(), &|peer| state.shard_of(peer).to_string())?;
         }
         running.iter().for_each(|&node| stage.greet(start, node));
+        stage.tell_epochs_of_replicas(start)?;
         stage.look(&[start], LONG_PATIENCE)?;
         Ok(stage)
+    }
+
+    /// Lets each node hear the replicas whose epochs it knows at the start. A server reads none from `nodes.conf`.
+    fn tell_epochs_of_replicas(&self, start: &WorldState) -> Result<(), Trouble> {
+        let states = self.world.node_states(start);
+        let running = Vec::from_iter((0..states.len()).filter(|&node| self.answers(start, node)));
+        for (&from, &to) in running.iter().flat_map(|from| running.iter().map(move |to| (from, to))) {
+            let is_known = states[to]
+                .0
+                .peer(&self.ids[from])
+                .is_some_and(|it| it.is_replica() && it.config_epoch.0 != 0);
+            if from != to && is_known && !self.world.would_tell(start, from, to) {
+                let mut ping = self.ping(from, to)?;
+                names_only(&mut ping, &[]);
+                self.bus.deliver(from, to, &ping)?;
+            }
+        }
+        Ok(())
     }
 
     /// Creates the nodes and the lines between them. No node runs yet.

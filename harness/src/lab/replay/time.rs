@@ -60,9 +60,15 @@ pub(super) fn passes(player: &Player<'_>, n: usize, node: usize, timer: Timer) -
         Timer::ElectionTimeout if elects_again(&player.deeds[n..], node) => pass(VOTES),
         Timer::ElectionRetry if is_delayed_again(&player.deeds[n..], node) => {
             pass(VOTES);
-            plans_election(player, n, node)?;
+            // A node that has won its election plans the next one only when it is a replica again.
+            let is_replica = player.master_of(n + 1, node).is_some();
+            if is_replica {
+                plans_election(player, n, node)?;
+            }
+            // With a long node timeout, a node that has not planned yet would wait for hours.
+            let has_planned = is_replica && !stage.world.asks_at_once(player.states[n + 1], node);
             let next = player.deeds[n..].iter().position(|deed| is(deed, node, Timer::ElectionDelay));
-            if !elects_again(&player.deeds[n + next.unwrap_or(0) + 1..], node) {
+            if has_planned && !elects_again(&player.deeds[n + next.unwrap_or(0) + 1..], node) {
                 calm_down(player, node)?;
             }
         }
@@ -206,12 +212,17 @@ pub(super) fn plans_early(player: &Player<'_>, n: usize, node: usize) -> Result<
 }
 
 /// Prevents a replica that has asked for votes from starting its next election by itself. This is
-/// needed if the story lets the current election fail.
+/// needed if the story lets the current election fail. The last election gets all the time that it needs.
 pub(super) fn goes_on(player: &Player<'_>, n: usize, deed: &Deed) -> Result<(), Trouble> {
-    if let Deed::Timer { node, timer: Timer::ElectionDelay } = deed
-        && elects_again(&player.deeds[n + 1..], *node)
-    {
-        player.stage.set(*node, NO_FAILOVER, "yes")?;
+    let &Deed::Timer { node, timer: Timer::ElectionDelay } = deed else { return Ok(()) };
+    let is_retry = |deed: &Deed| is(deed, node, Timer::ElectionRetry);
+    if elects_again(&player.deeds[n + 1..], node) {
+        let mut until_retry = (n + 1..player.deeds.len()).take_while(|&at| !is_retry(&player.deeds[at]));
+        if until_retry.all(|at| player.master_of(at + 1, node).is_some()) {
+            player.stage.set(node, NO_FAILOVER, "yes")?;
+        }
+    } else if player.deeds[..n].iter().any(is_retry) {
+        calm_down(player, node)?;
     }
     Ok(())
 }
