@@ -52,6 +52,24 @@ fn assert_is_current(world: &World, told: &Told, text: &str, file: &Path) {
     assert!(text.starts_with(&heading), "{} should begin with\n{heading}", file.display());
 }
 
+/// `scripts/measure/run.py matrix` writes these files again.
+#[test]
+fn each_run_in_the_table_of_the_ordinary_cluster_fits_its_world() {
+    let page = include_str!("../../docs/check/ordinary.md");
+    let names = page.split("](../../proofs/").filter_map(|link| Some(link.split_once(".txt)")?.0));
+    let names = Vec::from_iter(names.filter(|name| !name.contains(' ')));
+    assert_eq!(names.len(), page.matches("[**violated**]").count());
+    assert!(!names.is_empty());
+    for name in names {
+        let text =
+            |kind| fs::read_to_string(format!("{}/{name}.{kind}", env!("CARGO_MANIFEST_DIR"))).expect(name);
+        let world = World::new(Scenario::parse(&text("toml")).expect("a world file")).expect("a world");
+        let told = read(&text("txt")).expect("a text");
+        assert_eq!(told[0].properties[0].0, "S6m", "{name}");
+        assert_eq!(follow(&world, &told[0]).1, None, "{name}");
+    }
+}
+
 /// The texts are those of release 3b75ccbe, each beside its world. Some are random walks, because
 /// no counterexample of a built-in world has their steps.
 #[test]

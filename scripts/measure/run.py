@@ -17,6 +17,7 @@ from pathlib import Path
 
 import checker
 import clusters
+import matrix
 import serving
 import suites
 from common import ROOT, Blocks, Failed, Programs, Server, run
@@ -46,10 +47,12 @@ TIMES: dict[str, Subject] = {
 }
 COUNTS: dict[str, Subject] = {
     "partial-order": checker.partial_order,
+    "matrix": matrix.matrix,
     "losses": clusters.losses,
     "batches": clusters.batches,
     "repairs": clusters.repairs,
     "replays": suites.replays,
+    "hunted-replays": suites.hunted_replays,
     "redis-suite": suites.redis_suite,
     "redis-clusters": suites.redis_clusters,
     "mutants": suites.mutants,
@@ -133,7 +136,7 @@ def quietly(subject: Subject, programs: Programs) -> Blocks:
 def write(block: str, text: str) -> Path:
     """Replaces the text after the marker of a block. Returns the page that has it."""
     marker, end = f"<!-- measured: {block} -->", "<!-- end -->"
-    for page in (ROOT / "docs").rglob("*.md"):
+    for page in [ROOT / "README.md", *(ROOT / "docs").rglob("*.md")]:
         before, found, rest = page.read_text().partition(marker)
         if found and end in rest:
             page.write_text(f"{before}{marker}\n\n{text}\n\n{rest[rest.index(end) :]}")

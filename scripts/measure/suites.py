@@ -1,9 +1,11 @@
 """Counts the results of the long suites, and times the first commands of the README."""
 
+import os
 import re
 import shlex
 import tempfile
 from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from common import ROOT, Blocks, Failed, Programs, run, table
@@ -58,6 +60,34 @@ def replays(programs: Programs) -> Blocks:
         harsher.append(f"- {server.title}: {found[0]}.")
     replay("slotproof,redis-server", "--all", "--jobs", 16, *page)
     return {"harsher-walks": "\n".join(harsher)}
+
+
+def hunted_replays(programs: Programs) -> Blocks:
+    """Hunts each known loss among six nodes, and replays its run once."""
+    folder = ROOT / "proofs/six-nodes"
+    missed = (folder / "missed.txt").read_text().split()
+    servers = {server.rules: server.command[0] for server in [programs.old_redis, programs.redis, programs.valkey]}
+
+    def replay(world: Path) -> str:
+        text = world.read_text()
+        # Only Slotproof's nodes have switches.
+        rules = "" if "[switches]" in text else re.findall(r'^rules = "(.*)"', text, re.MULTILINE)[0]
+        with tempfile.NamedTemporaryFile("w") as file:
+            file.write(run(programs.tool, "check", world, "--first", statuses=(0, 1, 3)).output)
+            file.flush()
+            options = ["--world", world, "--live", "--server", servers.get(rules, "slotproof")]
+            output = run(programs.tool, "replay", file.name, *options, statuses=(0, 1)).output
+        if "can't be tried: " in output:
+            return "cannot be tried"
+        return "replay at the first attempt" if "The real nodes did the same" in output else "differ"
+
+    worlds = [world for world in sorted(folder.glob("*.toml")) if world.stem not in missed]
+    names: dict[str, list[str]] = {"replay at the first attempt": [], "differ": [], "cannot be tried": []}
+    with ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
+        for world, result in zip(worlds, pool.map(replay, worlds)):
+            names[result].append(world.stem)
+    rows = [[result, len(them), "" if at == 0 else ", ".join(them)] for at, (result, them) in enumerate(names.items())]
+    return {"hunted-replays": table(["runs that", "number", "worlds"], rows)}
 
 
 def tests_of_redis(programs: Programs, *mode: str) -> str:
