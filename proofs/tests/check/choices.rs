@@ -119,6 +119,26 @@ fn peers_learn_a_new_address_unless_they_have_moved_too() {
     assert!(can_reach(both, is_lost, "at_rest = true"));
 }
 
+/// A replica of Redis 8.8 stays without its master in this update, and one of Valkey 9.1 does not.
+#[test]
+fn a_replica_of_redis_keeps_dialling_an_address_that_gossip_has_replaced() {
+    let world = |rules: &str, more: &str| {
+        Scenario::parse(&format!(
+            "{}\nrules = '{rules}'\nslots = 2\nsettled = true\nkey = [{{ name = 'k', slot = 0, at = 'A' }}]\n\
+             node = [{{ name = 'A', epoch = 1, slots = [0] }}, {{ name = 'B', epoch = 2, slots = [1] }}, \
+             {{ name = 'R', replica_of = 'A' }}]\n[[operator]]\nscript = ['R: SHUTDOWN', 'A: SHUTDOWN', \
+             'R: START NEW-ADDRESS', 'wait R.up', 'A: START NEW-ADDRESS']\n[streams]\nwrites = 0\n{more}",
+            HEAD.replace("S6", "L8")
+        ))
+    };
+    let smaller = "[options]\nkeep_unread_disks = false\nkeep_unread_reports = false\nsuspicion_of = ['A']";
+    for (rules, is_left_behind) in [("redis_8", true), ("valkey_9_1", false), ("hardened", false)] {
+        let found = checked(world(rules, smaller).expect("a scenario"));
+        assert_eq!(found.violation("L8").is_some(), is_left_behind, "{found}");
+    }
+    assert!(world("hardened", "[options]\nschedules = 2").is_err_and(|it| it.0.contains("no `schedules`")));
+}
+
 #[test]
 fn a_stopped_node_stays_down_and_is_suspected() {
     let script = "'A: STOP', 'wait R.sees(A).pfail', 'wait A.up', 'A: START'";

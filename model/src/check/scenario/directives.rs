@@ -101,6 +101,12 @@ impl Scenario {
         self.directive(node, |it| it.votes_leave_early) == Some(true) && self.release_of(node).is_some()
     }
 
+    /// Whether a replica goes on dialling an address of its master that gossip has replaced, as one of Redis does.
+    /// Only a world with `START NEW-ADDRESS` follows that.
+    pub(crate) fn keeps_dialling(&self, node: usize) -> bool {
+        self.changes_addresses() && matches!(self.release_of(node), Some((Product::Redis, _)))
+    }
+
     pub(crate) fn has_best_effort_saves(&self, node: usize) -> bool {
         self.directive(node, |it| it.best_effort_saves) == Some(true) && self.knows_best_effort_saves(node)
     }

@@ -14,17 +14,17 @@ use crate::types::id::NodeId;
 ///   names in the protocol. A refusal stops the operator. With `B?: ...` the operator goes on after
 ///   a refusal. With `B~: ...` it tries again until the command is accepted.
 /// - `A: PUBLISH` makes a client publish a message, which goes to all nodes.
-/// - `A: SHUTDOWN` is a STOP that waits for the replicas, and saves the data. `A: START NEW-ADDRESS` is a START
-///   after which nothing answers at the address that the peers know.
 /// - `A: STOP` ends the process of A as a crash does, and A stays down. `A: START` lets it start again
 ///   from its files. The operator does not wait for that: add `wait A.up`.
+/// - `A: SHUTDOWN` is a STOP that waits for the replicas, and saves the data. `A: START NEW-ADDRESS` is a START
+///   after which nothing answers at the address that the peers know.
 /// - `wait C.sees(A).epoch >= 4` waits until the condition holds. It is written like a condition of
 ///   `[[reach]]`.
 /// - `settle CONDITION` is a `wait` that also waits until no message is under way.
 /// - `A -> B: MOVE 0` and `A -> B: MOVE 0 REPLACE` repeat GETKEYSINSLOT and MIGRATE until A has no
 ///   key in the slot. With `A -> B~: MOVE 0` the operator tries again after a refusal.
 /// - `A -> B: MOVE 0 JOURNAL` keeps each key until the replicas of B have it, and restores it at a successor.
-/// - `R -> B: DROP 0` deletes the [old copies](crate::recipe::OldCopies) at R of keys that have moved to B. With
+/// - `R -> B: DROP 0` deletes the old copies at R of keys that have moved to B. With
 ///   FORCE it deletes each copy that it has tracked. It is read as a `Move`, with FORCE in `replace`.
 /// - `A: MIGRATESLOTS SLOTSRANGE 0 1 NODE B` and `A: CANCELSLOTMIGRATIONS` start and cancel Valkey's
 ///   atomic migration. `B: MIGRATION IMPORT 0 1` and `B: MIGRATION CANCEL ALL` do so for Redis's. The
@@ -221,13 +221,17 @@ impl Scenario {
             || self.nodes_told_to(ProcessCommand::Stop) != 0
     }
 
-    /// Refuses a START that could never do anything.
+    /// Refuses a START that could never do anything, or that a sample would misjudge.
     pub(super) fn check_starts(&self) -> Result<(), ScenarioError> {
+        if self.options.schedules > 0 && self.changes_addresses() {
+            let why = "gossip of an old address can keep a schedule busy for ever";
+            return Err(ScenarioError(format!("`START NEW-ADDRESS` wants no `schedules`, because {why}")));
+        }
         let idle = self.nodes_told_to(ProcessCommand::Start) & !self.nodes_told_to(ProcessCommand::Stop);
         match self.nodes.get(idle.trailing_zeros() as usize).map(|node| &node.name) {
-            Some(name) => {
-                Err(ScenarioError(format!("`{name}: START` wants a line `{name}: STOP`, which it undoes")))
-            }
+            Some(name) => Err(ScenarioError(format!(
+                "`{name}: START` wants a line `{name}: STOP` or `{name}: SHUTDOWN`, which it undoes"
+            ))),
             None => Ok(()),
         }
     }
@@ -299,7 +303,8 @@ impl Scenario {
         if [STOP, SHUTDOWN, START].contains(&word.as_str()) {
             let text = words.join(" ").to_ascii_uppercase();
             if PROCESS_COMMANDS.iter().all(|(words, _)| *words != text) {
-                return wrong(format!("it reads {form}, without arguments"));
+                let end = if word == START { "" } else { ", without arguments" };
+                return wrong(format!("it reads {form}{end}"));
             }
             return Ok(ScriptStep::Command { at, input: PLACEHOLDER, text, refusal });
         }

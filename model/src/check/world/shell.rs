@@ -70,6 +70,8 @@ pub(crate) struct Shell {
     pub(crate) awaits_full_sync: bool,
     /// Whether such a replica has only followed a failover in its shard, and can try a partial one.
     pub(crate) may_continue: bool,
+    /// The position whose address a replica dials, if its table has another one for its master.
+    pub(crate) dials: Option<u8>,
     /// The imports in the data files of a node that starts, in a world with streams.
     pub(crate) imports: Vec<Notice>,
 }
@@ -483,9 +485,18 @@ impl Contents {
             && (before.may_continue || !before.awaits_full_sync)
             && !outcome.joins_shard
             && !matches!(key, In::Restart(_));
+        let mut dials = None;
+        if self.keeps_dialling[actor.at] && outcome.replicates.is_none() && !matches!(key, In::Restart(_)) {
+            let recorded = |it: &NodeState| by_ip(&it.peer(&it.myself().master?)?.address);
+            let now = recorded(&taken.after);
+            dials = before
+                .dials
+                .or(recorded(&self.facts(actor.state).state))
+                .filter(|it| now.is_some_and(|now| now != *it));
+        }
         outcome.to = self.intern_with(
             taken.after,
-            Shell { differing, old_imports, awaits_full_sync, may_continue, imports: Vec::new() },
+            Shell { differing, old_imports, awaits_full_sync, may_continue, dials, imports: Vec::new() },
         );
         outcome.epoch_beyond = self.facts(outcome.to).epoch_beyond;
         outcome

@@ -3,7 +3,7 @@
 use crate::check::environment::methods::*;
 use crate::check::explore::StepKind;
 use crate::check::scenario::{DataFiles, FaultKind, ProcessCommand, address_of, former_place_of};
-use crate::check::world::shell::by_ip;
+use crate::check::world::shell::{Shell, by_ip};
 use crate::check::world::state::{Disk, Life, Rest};
 use crate::check::world::store::edit::{Next, Only};
 use crate::check::world::store::successors::Events;
@@ -100,7 +100,8 @@ impl World {
             for at in (0..state.peers().len()).filter(|&at| facts.state.peers()[at].id != facts.state.me()) {
                 outdate(&mut state.peer_at(at).address);
             }
-            cell.state = contents.intern_with(state, facts.shell.clone());
+            let dials = facts.dials.map(|it| if it == node as u8 { former_place_of(node) as u8 } else { it });
+            cell.state = contents.intern_with(state, Shell { dials, ..facts.shell.clone() });
             for number in [&mut cell.saved, &mut cell.synced] {
                 let mut file = contents.saved.get(*number).clone();
                 file.peers_mut().for_each(|peer| outdate(&mut peer.address));

@@ -7,7 +7,7 @@ use crate::check::environment::methods::*;
 use crate::check::environment::replication::Detail;
 use crate::check::environment::replication::sync::Psync;
 use crate::check::explore::StepKind;
-use crate::check::scenario::FaultKind;
+use crate::check::scenario::{FaultKind, former_place_of};
 use crate::check::world::shell::In;
 use crate::check::world::shell::jobs::ForJobs;
 use crate::check::world::state::{Life, Rest};
@@ -123,7 +123,7 @@ impl World {
         let outline = self.contents.outline(s.nodes[node].state);
         let master = outline.replica_of.filter(|master| outline.without_address >> master & 1 == 0)?;
         let is_reached = |peer: usize| s.runs(peer) && !self.is_split(s, node, peer);
-        let Some(&(_, there)) = outline.wrong_addresses.iter().find(|(peer, _)| *peer == master) else {
+        let Some(there) = outline.dialled_place(master).filter(|&there| there != master) else {
             return is_reached(master.into()).then_some(master);
         };
         let takes_any =
@@ -137,7 +137,10 @@ impl World {
         let facts = self.contents.facts(s.nodes[node].state);
         let waits = matches!(facts.manual, ManualFailover::CatchingUp(_))
             || facts.state.is_outdated() && facts.replica_of.is_some_and(|m| s.runs(usize::from(m)));
-        if waits && facts.replica_of.is_some_and(|master| self.has_all_data(s, node, master)) {
+        let has_left = |master: u8| facts.dialled_place(master) == Some(former_place_of(master.into()) as u8);
+        if waits
+            && facts.replica_of.is_some_and(|master| !has_left(master) && self.has_all_data(s, node, master))
+        {
             let doing = (Move::HasAllData { node: node as u8 }, StepKind::Fair);
             self.take_step(s.next(), node, In::HasAllData, doing, steps);
         }

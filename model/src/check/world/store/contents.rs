@@ -117,6 +117,8 @@ pub(crate) struct Contents {
     pub(crate) votes_leave_early: Vec<bool>,
     /// For each node, whether it ignores that a save has failed.
     pub(crate) best_effort_saves: Vec<bool>,
+    /// For each node, whether only a message of its master makes it dial another address.
+    pub(crate) keeps_dialling: Vec<bool>,
     pub(crate) gossip: bool,
     pub(crate) gossip_sets: bool,
     /// Whether nodes keep offsets.
@@ -171,6 +173,7 @@ impl Contents {
                 .collect(),
             votes_leave_early: (0..scenario.nodes.len()).map(|n| scenario.votes_leave_early(n)).collect(),
             best_effort_saves: (0..scenario.nodes.len()).map(|n| scenario.has_best_effort_saves(n)).collect(),
+            keeps_dialling: (0..scenario.nodes.len()).map(|n| scenario.keeps_dialling(n)).collect(),
             gossip: scenario.options.gossip,
             gossip_sets: scenario.options.gossip_sets,
             streams: scenario.streams.is_some(),
@@ -314,6 +317,7 @@ impl Contents {
                 .fold(0, |own, slot| own | 1 << slot),
             epoch: myself.config_epoch,
             replica_of: myself.master.filter(|_| myself.is_replica()).and_then(|m| position_of(&m)),
+            dials: shell.dials,
             has_voted: state.voted_about().next().is_some(),
             has_jobs: !state.jobs().is_empty(),
             has_records: !state.handovers().is_empty(),

@@ -21,11 +21,20 @@ pub(crate) struct Outline {
     pub(crate) epoch: Epoch,
     /// The position of its master, if the node is a replica.
     pub(crate) replica_of: Option<u8>,
+    /// See [`Shell::dials`](crate::check::world::shell::Shell::dials).
+    pub(crate) dials: Option<u8>,
     /// Whether it has voted recently, and gives no second vote about the same failed master yet.
     pub(crate) has_voted: bool,
     pub(crate) has_jobs: bool,
     /// Whether it has a record of a hand-over.
     pub(crate) has_records: bool,
+}
+
+impl Outline {
+    /// Returns the position at whose address a replica looks for its master. `None` means the right one.
+    pub(crate) fn dialled_place(&self, master: u8) -> Option<u8> {
+        self.dials.or_else(|| Some(self.wrong_addresses.iter().find(|(peer, _)| *peer == master)?.1))
+    }
 }
 
 /// How much of a node is read.

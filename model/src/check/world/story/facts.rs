@@ -204,6 +204,9 @@ impl World {
                 if usize::from(there) < self.shape.nodes { self.name(there) } else { "a second node" };
             list.condition(format!("looks for {} at the address of", self.name(peer)), there);
         }
+        if self.contents.facts(cell.state).dials.is_some() {
+            list.condition("", "dials its master at another address than its table has");
+        }
         for peer in state.peers().iter().filter(|p| p.no_address()) {
             list.condition("", format!("lacks the address of {}", self.named(&peer.id)));
         }
