@@ -26,6 +26,8 @@ pub(crate) trait Serving<K: Keys>: Host<K> {
     fn answers(&self, s: &Self::State, node: usize) -> bool;
     /// Whether a condition holds. Conditions do not read the messages under way.
     fn is_so(&self, s: &Self::State, condition: &Condition) -> bool;
+    /// Whether a write may be lost with a master that is replaced before its replica has the write (S6m).
+    fn excuses_lag(&self, s: &Self::State) -> bool;
 
     fn has_key(&self, s: &Self::State, node: usize, key: usize) -> bool {
         self.value(s, node, key) != K::Value::default()
@@ -54,6 +56,20 @@ pub(crate) trait Serving<K: Keys>: Host<K> {
         let claims = (0..self.node_count(s)).filter_map(|node| Some((self.claim(s, node, slot)?, node)));
         let lives = |node| matches!(self.process(s, node), Process::Runs | Process::Silent);
         claims.filter(|(_, node)| lives(*node)).max().map(|(_, node)| node)
+    }
+
+    /// Whether a node has not heard that one of its replicas is a master now, with a greater epoch.
+    fn is_replaced(&self, s: &Self::State, node: usize) -> bool {
+        let core = self.core(s, node);
+        let replicas = core.peers().iter().filter(|peer| peer.master == Some(core.me()));
+        replicas.filter_map(|peer| self.node_named(s, &peer.id)).filter(|it| *it < self.node_count(s)).any(
+            |it| {
+                let other = self.core(s, it);
+                matches!(self.process(s, it), Process::Runs | Process::Silent)
+                    && other.is_master()
+                    && other.myself().config_epoch > core.myself().config_epoch
+            },
+        )
     }
 }
 
@@ -95,6 +111,11 @@ impl Request {
         // A job must not lose a write, whichever side has the greater epoch. Only a master that its
         // own replica has replaced may lose writes.
         let is_liable = |owner| owner == node || host.has_jobs_between(s, owner, node);
+        // It makes no difference who has sent the client, if the legitimate node would send it here too.
+        let sends_here = |owner| matches!(host.route(s, owner, key, WRITE), Route::Ask(_, to) if host.node_named(s, &to) == Some(node));
+        // The successor of a replaced target lacks each further write, as it lacks the last ones before.
+        let is_lag = || host.excuses_lag(s) && host.is_replaced(s, node);
+        let is_imported = || asking && (is_vouched || legitimate().is_some_and(sends_here)) && !is_lag();
         let redirect = |to: NodeId, asking: bool| {
             let is_vouched = asking && legitimate() == Some(node);
             let next = host.node_named(s, &to).map(|node| Self { node, key, asking, is_vouched });
@@ -102,7 +123,7 @@ impl Request {
         };
         match host.route(s, node, key, RequestKind { asking, ..WRITE }) {
             Route::Serve if host.holds_writes(s, node) || host.is_waking(s, node) => Answer::Paused,
-            Route::Serve => Answer::Served { counts: is_vouched || legitimate().is_some_and(is_liable) },
+            Route::Serve => Answer::Served { counts: is_imported() || legitimate().is_some_and(is_liable) },
             Route::TryAgain if host.routes(s, node).holds(host.slot_of(s, key)) => Answer::Held,
             Route::Ask(..) if host.holds_ask(s, node, key) => Answer::Held,
             Route::Ask(_, to) if client.follows_ask => redirect(to, true),

@@ -152,7 +152,7 @@ impl Run<'_> {
     pub(super) fn excuse_lag(&mut self, at: usize, master: usize) {
         let (replica, master) = (&self.nodes[at], &self.nodes[master]);
         let is_agreed = master.runs() && master.core.successor() == Some(replica.core.me());
-        let excuses = !is_agreed && !self.setup.properties.contains_key("S6");
+        let excuses = !is_agreed && host().excuses_lag(self);
         let mut lost = Vec::new();
         for (key, (truth, spec)) in self.truths.iter_mut().zip(&self.plan.keys).enumerate() {
             let is_taken = replica.core.myself().slots.contains(spec.slot)

@@ -39,6 +39,10 @@ impl<'r> Serving<Followed> for Simulation<'r> {
         run.nodes[at].writes_stopped || run.nodes[at].writes_paused
     }
 
+    fn excuses_lag(&self, run: &Run<'r>) -> bool {
+        !run.setup.properties.contains_key("S6")
+    }
+
     fn is_waking(&self, run: &Run<'r>, at: usize) -> bool {
         run.nodes[at].waking.is_some()
     }

@@ -100,11 +100,15 @@ impl World {
                 continue;
             }
             self.tried.write_excused();
-            // The target of a job may have the lost change, and take the slot later. So both the
-            // change and the data of the replica are right from now on.
-            key.written = here != Label::None && (key.written || !self.shape.jobs);
+            // The target of a job may have the lost change, and take the slot later. A master with a greater
+            // epoch keeps the slot. So both the change and the data of the replica are right from now on.
+            let stays = before.runs(master)
+                && last.myself().slots.contains(Slot::new(spec.slot))
+                && last.myself().config_epoch > new.state.myself().config_epoch;
+            let may_last = self.shape.jobs || stays;
+            key.written = here != Label::None && (key.written || !may_last);
             let relabel = |copy: Label| match copy {
-                Label::Latest if !self.shape.jobs => Label::Old,
+                Label::Latest if !may_last => Label::Old,
                 copy if copy == here && copy != Label::None => Label::Latest,
                 copy => copy,
             };

@@ -62,6 +62,10 @@ impl Serving<Labels> for World {
         s.wakings[node].heard != 0
     }
 
+    fn excuses_lag(&self, _: &Rest) -> bool {
+        self.excuses
+    }
+
     fn holds_ask(&self, s: &Rest, node: usize, key: usize) -> bool {
         !self.may_reply(s, node, Reply::Ask(key))
     }
