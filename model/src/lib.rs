@@ -124,9 +124,10 @@
 //!   [`Body::ManualFailoverStart`]. Before a message for which [`NodeState::is_ahead_of_me`] holds, a
 //!   master gets its exact offset. Before a vote, a replica gets [`Input::Replicated`] if that is due.
 //! - **Epochs.** Before a command, the shell awaits a new PONG of each peer that
-//!   [`NodeState::masters_to_ask_before`] or [`NodeState::replicas_to_ask_before`] names.
+//!   [`NodeState::masters_to_ask_before`] names.
 //! - **MIGRATE.** The source sends its [`NodeState::source_claim`] before the keys, and the target asks
-//!   [`NodeState::refusal_of_claim`] for each key.
+//!   [`NodeState::refusal_of_claim`] for each key. The source waits for a replica as
+//!   [`NodeState::confirms_departures`] says, and asks [`NodeState::refusal_of_empty_list`].
 //! - **Start.** Before a node with a nodes.conf gets [`Input::Start`], the shell asks the peers that
 //!   a [`shard::Inquiry`] names. It waits, or copies the data of a replica, as that decides. It gives
 //!   no data to a replica meanwhile ([`shard::Wait`]).

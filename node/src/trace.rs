@@ -27,11 +27,12 @@ pub(crate) use tracer::Tracer;
 /// The version of the format. It rises when the layout of a record changes, and when a step of the
 /// protocol changes. So a reader knows whether the steps of a trace are those of its own model.
 /// A new switch changes neither, because a trace names its switches.
-pub const VERSION: u32 = 20;
+pub const VERSION: u32 = 21;
 
 /// The formats of releases, each with the release that writes it. The formats 16 and 17 are read
 /// too, although no release writes them. Format 16 has the layout of format 15.
-const EARLIER: [(u32, &str); 4] = [(3, "e9cefd9"), (15, "58f4022"), (18, "b8132e00"), (19, "3b75ccbe")];
+const EARLIER: [(u32, &str); 5] =
+    [(3, "e9cefd9"), (15, "58f4022"), (18, "b8132e00"), (19, "3b75ccbe"), (20, "84a72863")];
 
 /// Returns the release that writes an earlier format, or `None` for any other number.
 pub fn release_of(version: u32) -> Option<&'static str> {
@@ -298,9 +299,10 @@ impl<R: Read> TraceReader<R> {
             3 => format_3::beginning(&bytes).map_err(unreadable)?,
             15 | 16 => format_16::beginning(&bytes).map_err(unreadable)?,
             17 => format_17::beginning(&bytes).map_err(unreadable)?,
-            18 => format_18::beginning(&bytes).map_err(unreadable)?,
+            18 => format_18::beginning::<18>(&bytes).map_err(unreadable)?,
             // Format 20 only adds an event of the lineage.
-            19 | VERSION => postcard::from_bytes(&bytes).map_err(unreadable)?,
+            19 | 20 => format_18::beginning::<20>(&bytes).map_err(unreadable)?,
+            VERSION => postcard::from_bytes(&bytes).map_err(unreadable)?,
             other => {
                 return Err(reader.error(format!("format {other}; this program reads 3 and 15 to {VERSION}")));
             }

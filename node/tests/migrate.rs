@@ -57,7 +57,7 @@ fn keys_migrate_to_and_from_redis() {
 }
 
 /// Reads a replica's stream up to this text.
-fn read_up_to(replica: &mut TestClient, text: &str) {
+pub(crate) fn read_up_to(replica: &mut TestClient, text: &str) {
     let mut seen = Vec::new();
     while !seen.ends_with(text.as_bytes()) {
         let mut byte = [0];
@@ -109,7 +109,7 @@ fn waits_for_replica(server: &TestServer, replica: &mut TestClient, request: &[&
 }
 
 /// Lets a played replica acknowledge the whole stream, and returns when its master has read that.
-fn catches_up(client: &mut TestClient, replica: &mut TestClient) {
+pub(crate) fn catches_up(client: &mut TestClient, replica: &mut TestClient) {
     let offset = field(client, "INFO replication", "master_repl_offset");
     replica.send(&[b"REPLCONF", b"ACK", offset.as_bytes()]);
     wait_for("the offset is read", || client.run("INFO replication").contains(&format!(",offset={offset},")));

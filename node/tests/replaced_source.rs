@@ -1,14 +1,15 @@
-//! A master that was replaced, and has not heard of that, must not move its old keys (H93). The nodes
-//! start from written tables, and never reach each other on the bus.
+//! A master that was replaced, and has not heard of that, must not move its old keys (H93). So a source
+//! waits for its replica. The nodes start from written tables, and never reach each other on the bus.
 
 use std::io::Write;
 
 use slotproof_model::wire::encode;
 use slotproof_model::{Epoch, Heartbeat, NodeId, SlotSet, key_slot};
 
+use crate::migrate::{catches_up, read_up_to};
 use crate::support::folder::Folder;
-use crate::support::peer::{Peer, receive};
-use crate::support::{TestServer, free_port, info, wait_for};
+use crate::support::peer::{Peer, connect, receive};
+use crate::support::{TestClient, TestServer, field, free_port, info, wait_for};
 
 const OPTIONS: &str = "--cluster-enabled yes --cluster-start-asks-peers no --cluster-node-timeout 600000";
 const REFUSAL: &str = "ERR The source was replaced: another node owns the slot at a greater epoch";
@@ -25,6 +26,17 @@ fn myself(name: NodeId, epoch: u64, slots: &str) -> String {
 
 fn master(name: NodeId, epoch: u64, slots: &str) -> String {
     format!("{name} 127.0.0.1:{0}@{0} master - 0 0 {epoch} connected{slots}", free_port())
+}
+
+fn replica_of(master: NodeId, name: NodeId, port: u16, bus: u16) -> String {
+    format!("{name} 127.0.0.1:{port}@{bus} slave {master} 0 0 1 connected")
+}
+
+/// Sends a request, and returns when the source has asked its replica and holds the request.
+fn is_held(operator: &mut TestClient, request: &str, client: &mut TestClient, replica: &mut TestClient) {
+    operator.send(&request.split(' ').map(str::as_bytes).collect::<Vec<_>>());
+    read_up_to(replica, "GETACK");
+    wait_for("the request waits", || info(client, "blocked_clients") == 1);
 }
 
 #[test]
@@ -69,8 +81,7 @@ fn a_target_refuses_only_the_keys_of_a_replaced_owner() {
 fn a_master_that_has_started_again_asks_its_replica_before_it_opens_a_slot() {
     for (is_promoted, reply) in [(false, "+OK"), (true, "-ERR Please use SETSLOT only with masters.")] {
         let ([a, b], replica, port) = ([1, 2].map(NodeId::from_seed), Peer::new(3), free_port());
-        let follows =
-            format!("{} 127.0.0.1:{port}@{} slave {a} 0 0 1 connected", replica.name, replica.port());
+        let follows = replica_of(a, replica.name, port, replica.port());
         let (source, _files) = start(&[myself(a, 1, " 0-16383"), master(b, 2, ""), follows]);
         let (mut operator, mut client) = (source.client(), source.client());
         let (mut link, _) = replica.listener.accept().expect("the node connects");
@@ -92,4 +103,94 @@ fn a_master_that_has_started_again_asks_its_replica_before_it_opens_a_slot() {
         );
         assert_eq!(operator.reply(), reply);
     }
+}
+
+#[test]
+fn each_step_of_a_source_waits_until_its_replica_has_the_same_keys() {
+    let ([a, b, r], slot, port) = ([1, 2, 3].map(NodeId::from_seed), key_slot(b"k"), free_port());
+    // The replica is silent on the bus, so it is not taken for one that lags.
+    let (source, _files) = start(&[myself(a, 1, " 0-16383"), master(b, 2, ""), replica_of(a, r, port, port)]);
+    let (target, mut operator, mut client) = (TestServer::start(&[]), source.client(), source.client());
+    assert_eq!(client.run("CONFIG SET repl-diskless-sync-delay 0 repl-ping-replica-period 3600"), "+OK");
+    wait_for("the source serves", || client.run("SET k old") == "+OK");
+    let mut replica = source.played_replica();
+    let ends = |operator: &mut TestClient, client: &mut TestClient, replica: &mut TestClient| {
+        wait_for("a replica has confirmed it", || {
+            catches_up(client, replica);
+            info(client, "blocked_clients") == 0
+        });
+        assert_eq!(client.run("SET mark 1"), "+OK");
+        read_up_to(replica, "mark");
+        operator.reply()
+    };
+
+    operator.send(&[
+        b"CLUSTER",
+        b"SETSLOT",
+        slot.to_string().as_bytes(),
+        b"MIGRATING",
+        b.as_str().as_bytes(),
+    ]);
+    let open = format!("[{slot}->-{b}]");
+    read_up_to(&mut replica, &open);
+    assert!(!client.run("CLUSTER NODES").contains(&open));
+    assert_eq!(ends(&mut operator, &mut client, &mut replica), "+OK");
+
+    is_held(
+        &mut operator,
+        &format!("MIGRATE 127.0.0.1 {} k 0 60000", target.port),
+        &mut client,
+        &mut replica,
+    );
+    let asked = field(&mut client, "INFO replication", "master_repl_offset");
+    // A write waits only for a time. An answer that lacks it is then too old.
+    assert_eq!(client.run("SET k new"), "+OK");
+    replica.send(&[b"REPLCONF", b"ACK", asked.as_bytes()]);
+    read_up_to(&mut replica, "new");
+    read_up_to(&mut replica, "GETACK");
+    assert_eq!(target.client().run("DBSIZE"), ":0");
+    assert_eq!(ends(&mut operator, &mut client, &mut replica), "+OK");
+    assert_eq!(target.client().run("GET k"), "\"new\"");
+
+    // A replica that has acknowledged everything may have taken over since.
+    catches_up(&mut client, &mut replica);
+    is_held(&mut operator, &format!("CLUSTER GETKEYSINSLOT {slot} 10"), &mut client, &mut replica);
+    assert_eq!(client.run("CLUSTER GETKEYSINSLOT 0 10"), "[]", "this slot is not open");
+    assert_eq!(ends(&mut operator, &mut client, &mut replica), "[]");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_source_that_hears_neither_its_replica_nor_a_majority_refuses_each_step() {
+    let ([a, b, r], port) = ([1, 2, 3].map(NodeId::from_seed), free_port());
+    let open = format!(" 1-16383 [7->-{b}]");
+    let (source, _files) = start(&[myself(a, 1, &open), master(b, 2, " 0"), replica_of(a, r, port, port)]);
+    let mut client = source.client();
+    assert_eq!(client.run("CONFIG SET cluster-node-timeout 100"), "+OK");
+    for request in [format!("CLUSTER SETSLOT 8 MIGRATING {b}"), "CLUSTER GETKEYSINSLOT 7 10".into()] {
+        assert!(client.run(&request).starts_with("-NOREPLICAS "), "{request}");
+    }
+    assert!(!client.run("CLUSTER NODES").contains("[8->-"));
+    // An operator can still close the slot.
+    assert_eq!(
+        [client.run("CLUSTER SETSLOT 7 STABLE"), client.run("CLUSTER GETKEYSINSLOT 7 10")],
+        ["+OK", "[]"]
+    );
+}
+
+#[test]
+fn a_source_that_was_replaced_during_a_move_does_not_say_that_no_key_is_left() {
+    let ([a, b], successor, port) = ([1, 2].map(NodeId::from_seed), Peer::new(3), free_port());
+    let follows = replica_of(a, successor.name, port, successor.port());
+    let (source, _files) = start(&[myself(a, 1, &format!(" 0-16383 [7->-{b}]")), master(b, 2, ""), follows]);
+    let (mut client, mut ping) = (source.client(), successor.beat(Heartbeat::Ping));
+    let header = &mut ping.header;
+    (header.address.port, header.slots) = (port, SlotSet::from_words(vec![u64::MAX; 256].into()));
+    (header.current_epoch, header.config_epoch) = (Epoch(6), Epoch(6));
+    let bus = client.run("CONFIG GET cluster-port").matches(char::is_numeric).collect::<String>();
+    let mut link = connect(bus.parse().expect("a port"));
+    link.write_all(&encode(&ping)).expect("sent");
+    wait_for("it follows", || field(&mut client, "INFO replication", "role") == "slave");
+    assert!(client.run("CLUSTER GETKEYSINSLOT 7 10").starts_with("-ERR This node was replaced "));
+    assert_eq!(client.run("CLUSTER GETKEYSINSLOT 8 10"), "[]");
 }

@@ -13,15 +13,25 @@ use crate::seeded::{BY_PROOF, Caught, story_file};
 
 /// Rules without a counterexample, each with the reason and with the test that compares it with
 /// Redis.
-pub const NOT_SHOWN: [(&str, &str); 8] = [
+pub const NOT_SHOWN: [(&str, &str); 10] = [
     (
         "refusal_of_claim",
         "only the hardened rules have a world for it. `slotproof check hardened-replaced-source --rules redis_7_0` \
          prints the steps",
     ),
     (
-        "replicas_to_ask_before",
+        "confirms_departures",
         "only the hardened rules have a world for it. `slotproof check hardened-replaced-empty-source --rules redis_7_0` \
+         prints the steps",
+    ),
+    (
+        "refusal_of_empty_list",
+        "only the hardened rules have a world for it. `slotproof check hardened-demoted-source --rules redis_7_0` \
+         prints the steps",
+    ),
+    (
+        "election_epoch",
+        "only the hardened rules have a world for it. `slotproof check hardened-equal-successor --rules redis_7_0` \
          prints the steps",
     ),
     (

@@ -250,7 +250,7 @@ impl NodeState {
 
     /// Asks all other nodes for their votes in a new epoch.
     fn ask_for_votes(&mut self, cx: &mut StepContext<'_>) {
-        let Some(next) = self.current_epoch.next() else { return };
+        let Some(next) = self.election_epoch(&cx.config.rules) else { return };
         self.promises_all(cx.out);
         self.current_epoch = next;
         (self.election.stage, self.election.epoch) = (Stage::Asking, next);

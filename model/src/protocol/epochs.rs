@@ -7,13 +7,6 @@ use crate::rules::Rules;
 use crate::state::{NodeState, Peer};
 use crate::types::id::{Epoch, NodeId};
 
-impl Peer {
-    /// Whether a command may wait for a PONG of this peer.
-    pub(super) fn can_answer(&self) -> bool {
-        !(self.is_pfail() || self.is_fail() || self.no_address() || self.in_handshake())
-    }
-}
-
 impl NodeState {
     /// Returns the masters whose epochs this node must know before it executes a command. The shell
     /// sends each a PING, and holds the command until each has answered it, has left this list, or
@@ -31,8 +24,10 @@ impl NodeState {
         if !rules.new_owners_ask_epochs || !gets_slots {
             return Vec::new();
         }
+        let can_answer =
+            |peer: &Peer| !(peer.is_pfail() || peer.is_fail() || peer.no_address() || peer.in_handshake());
         let masters = self.peers.iter().filter(|peer| peer.is_master() && peer.id != self.me);
-        masters.filter(|peer| peer.can_answer()).map(|peer| peer.id).collect()
+        masters.filter(|peer| can_answer(peer)).map(|peer| peer.id).collect()
     }
 
     /// The greatest epoch that this node knows: its current epoch, or the config epoch of a node.

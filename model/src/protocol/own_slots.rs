@@ -101,27 +101,40 @@ impl NodeState {
     }
 
     /// Returns what this master reports to its replicas before it executes a command. The result is
-    /// `None` if the command gives it no slots by SETSLOT NODE.
+    /// `None` if the command neither gives it slots by SETSLOT NODE nor begins to migrate some.
     ///
     /// Without this report, the master could fail after it has taken a slot, and before any other
     /// node knows that. Its replica would replace it without the slot, and continue the import. When
     /// the master returned, it would win the slot with its old data. The report names the master
     /// itself as the source of the new slots. A replica that replaces it takes them too.
     ///
+    /// A successor that did not know of a migration would take new keys into a slot that the script has
+    /// seen empty, and gives away.
+    ///
     /// - **Source**: none, Redis has no such rule. Valkey repeats SETSLOT at the replicas first since
     ///   8.0 (`clusterCommandSetSlot`)
-    /// - **Switches**: `new_slots_reach_replicas`
-    /// - **Worlds**: `failover-unheard-owner`, `hardened-unheard-owner`
+    /// - **Switches**: `new_slots_reach_replicas`, `migrations_reach_replicas`
+    /// - **Worlds**: `failover-unheard-owner`, `hardened-unheard-owner`, `hardened-unheard-migration`
     pub fn own_slots_before(&self, command: &Command, rules: &Rules) -> Option<OwnSlots> {
-        let Command::SetSlot { slots, action: SetSlot::Node(Ok(node)) } = command else { return None };
-        let may_tell = self.is_master() && self.successor().is_none();
-        if !rules.new_slots_reach_replicas || !may_tell || *node != self.me {
+        let Command::SetSlot { slots, action } = command else { return None };
+        if !self.is_master() || self.successor().is_some() {
             return None;
         }
-        let new: Vec<Slot> = self.new_slots(slots).collect();
-        let mut told = self.own_slots();
-        told.importing.extend(new.iter().map(|&slot| (slot, self.me)));
-        (!new.is_empty()).then_some(told)
+        match action {
+            SetSlot::Node(Ok(node)) if rules.new_slots_reach_replicas && *node == self.me => {
+                let new: Vec<Slot> = self.new_slots(slots).collect();
+                let mut told = self.own_slots();
+                told.importing.extend(new.iter().map(|&slot| (slot, self.me)));
+                (!new.is_empty()).then_some(told)
+            }
+            SetSlot::Migrating(Ok(target)) if rules.migrations_reach_replicas && *target != self.me => {
+                let mut told = self.own_slots();
+                told.migrating.extend(slots.iter().map(|&slot| (slot, *target)));
+                let are_mine = slots.iter().all(|slot| told.slots.contains(*slot));
+                (are_mine && self.peer(target)?.is_master()).then_some(told)
+            }
+            _ => None,
+        }
     }
 
     /// Returns those of these slots that exist and are not mine.
@@ -129,6 +142,20 @@ impl NodeState {
         let mine = Some(self.my_index());
         let is_new = move |slot: &Slot| slot.index() < self.owners.len() && self.owner_index(*slot) != mine;
         slots.iter().copied().filter(is_new)
+    }
+
+    /// Returns the epoch in which this replica asks for votes next.
+    ///
+    /// A master that has announced new slots may have taken the next epoch with them, unheard. At an equal
+    /// epoch, its last heartbeat could leave a node with a failed owner, or make the two follow each other.
+    ///
+    /// - **Source**: none, Redis has no such rule
+    /// - **Switches**: `elections_skip_unheard_epoch`
+    /// - **Worlds**: `hardened-equal-successor`
+    pub(crate) fn election_epoch(&self, rules: &Rules) -> Option<Epoch> {
+        let is_announced = self.importing.values().any(|source| Some(*source) == self.myself().master);
+        let next = self.current_epoch.next()?;
+        if rules.elections_skip_unheard_epoch && is_announced { next.next() } else { Some(next) }
     }
 
     /// Takes the slots that my former master was about to take when it failed.
@@ -195,6 +222,7 @@ impl NodeState {
             return;
         }
         let Some(master) = self.index(&told.node).filter(|&i| self.peers[i].is_master()) else { return };
+        self.left_open.clear();
         self.current_epoch = self.current_epoch.max(told.config_epoch);
         let mut false_offsets = told.false_offsets.clone();
         false_offsets.retain(|id, _| *id != self.me && self.index(id).is_some());

@@ -383,6 +383,7 @@ impl NodeState {
                 peer.flags = peer.flags.with(Flags::MIGRATE_TO);
             }
             self.master_reports &= id != me;
+            self.left_open.retain(|_| id != me);
             self.left_master(left);
         }
         self.routes_changed();
@@ -397,6 +398,7 @@ impl NodeState {
     /// - **Worlds**: `failover-there-and-back`, `hardened-there-and-back`, `migration-last-slot`
     pub(crate) fn set_master(&mut self, master: NodeId, cx: &mut StepContext<'_>) {
         if master != self.me && self.myself().slot_count == 0 && self.may_follow(master) {
+            self.leave_slots_open(&master, &cx.config.rules);
             self.close_all_slots();
             self.follow(master, cx);
         }

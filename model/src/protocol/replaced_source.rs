@@ -5,9 +5,8 @@
 
 use core::fmt;
 
-use crate::protocol::command::{Command, SetSlot};
 use crate::rules::Rules;
-use crate::state::{NodeState, Peer};
+use crate::state::NodeState;
 use crate::types::id::{Epoch, NodeId};
 use crate::types::slot::Slot;
 
@@ -61,27 +60,38 @@ impl NodeState {
         is_replaced.then_some("ERR The source was replaced: another node owns the slot at a greater epoch")
     }
 
-    /// Returns the replicas that this master must hear before it executes a command. The shell
-    /// holds the command as for [`Self::masters_to_ask_before`]. `has_stream` says whether a replica
-    /// reads the stream of this node, which ends at its promotion.
+    /// Returns whether a replica has to confirm the keys of a slot before MIGRATE sends some of them, and
+    /// before GETKEYSINSLOT says that none is left. These requests wait as `Subject::Departure`.
     ///
-    /// A replaced master may have no key of the slot. Then no MIGRATE reaches the target, and only
-    /// a refusal of SETSLOT MIGRATING stops the move.
+    /// A script gives the slot away after that answer. A replica that knows of the move, and has no key
+    /// either, gets none if it takes over. One that has taken over already confirms nothing.
     ///
     /// - **Source**: none, Redis has no such rule
-    /// - **Switches**: `sources_ask_replicas`
-    /// - **Worlds**: `hardened-replaced-empty-source`
-    pub fn replicas_to_ask_before(
-        &self,
-        command: &Command,
-        rules: &Rules,
-        has_stream: impl Fn(&Peer) -> bool,
-    ) -> Vec<NodeId> {
-        let opens = matches!(command, Command::SetSlot { action: SetSlot::Migrating(Ok(_)), .. });
-        if !rules.sources_ask_replicas || !opens || !self.is_master() {
-            return Vec::new();
+    /// - **Switches**: `departures_reach_replicas`
+    /// - **Worlds**: `hardened-replaced-empty-source`, `hardened-unreplicated-key`
+    pub fn confirms_departures(&self, slot: Slot, rules: &Rules) -> bool {
+        let is_mine = self.owner_index(slot) == Some(self.my_index());
+        rules.departures_reach_replicas && is_mine && self.is_master() && self.migrating.contains_key(&slot)
+    }
+
+    /// Returns why a GETKEYSINSLOT that finds no key is refused, if this node was replaced while it
+    /// migrated the slot. Until it `has_stream` from its successor, it does not know which keys are left.
+    ///
+    /// - **Source**: none, Redis has no such rule
+    /// - **Switches**: `departures_reach_replicas`
+    /// - **Worlds**: `hardened-demoted-source`
+    pub fn refusal_of_empty_list(&self, slot: Slot, has_stream: bool) -> Option<&'static str> {
+        (self.left_open.contains(&slot) && !has_stream)
+            .then_some("This node was replaced during the move, and does not know which keys are left")
+    }
+
+    /// Notes the migrations that go on at `master`, before this node follows it.
+    pub(super) fn leave_slots_open(&mut self, master: &NodeId, rules: &Rules) {
+        if rules.departures_reach_replicas && self.is_master() {
+            let goes_on = |(slot, target): &(&Slot, &NodeId)| {
+                *target != master && self.owner(**slot).is_some_and(|owner| owner.id == *master)
+            };
+            self.left_open = self.migrating.iter().filter(goes_on).map(|(slot, _)| *slot).collect();
         }
-        let replicas = self.peers.iter().filter(|peer| peer.master == Some(self.me));
-        replicas.filter(|peer| peer.can_answer() && !has_stream(peer)).map(|peer| peer.id).collect()
     }
 }

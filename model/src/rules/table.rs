@@ -129,6 +129,9 @@ switches! {
         /// is off, the names decide which of the two raises its epoch and wins
         /// (`clusterHandleConfigEpochCollision`, 1389).
         replaced_master_yields: off on, needed world(&["H31"], "hardened-equal-takeover", "S6m");
+        /// A replica whose master was about to take a slot skips one epoch when it asks for votes. If it
+        /// is off, it can win the epoch that its master has taken unheard.
+        elections_skip_unheard_epoch: off on, needed world(&["H07"], "hardened-equal-successor", "a successor has the epoch of its master");
         /// A replica refuses ADDSLOTS and ADDSLOTSRANGE, and gives up slots of its own that its
         /// nodes.conf names. If it is off, it owns such slots, and no other node hears of that.
         replicas_refuse_slots: off on, needed world(&[], "hardened-replica-adds-slot", "a replica owns a slot");
@@ -273,9 +276,12 @@ switches! {
         /// MIGRATE tells its target the config epoch at which the source owns the slot. The target
         /// refuses the keys if it knows that the source was replaced.
         replaced_sources_are_refused: off on, needed world(&["H93"], "hardened-replaced-source", "S6m");
-        /// Before SETSLOT MIGRATING, a master waits for a new heartbeat of each replica that does not
-        /// read its stream. So it opens no slot if such a replica has replaced it and answers.
-        sources_ask_replicas: off on, needed world(&["H93"], "hardened-replaced-empty-source", "S6m");
+        /// A node that has replicas executes SETSLOT MIGRATING when one of them knows of the move. So
+        /// a master that was replaced opens no slot. It waits only with `imports_reach_replicas`.
+        migrations_reach_replicas: off on, needed world(&["H93"], "hardened-unheard-migration", "S6m");
+        /// The source of a move executes MIGRATE, and says that no key is left, when one of its replicas
+        /// has the same keys. It waits only with `imports_reach_replicas`.
+        departures_reach_replicas: off on, needed world(&["H93"], "hardened-replaced-empty-source", "S6m");
     }
 
     "Atomic slot migration" {

@@ -1,10 +1,11 @@
 //! Replies that wait for a replica, because they rely on the place of a key or of a slot. A master holds
-//! three replies until a replica has the step:
+//! these replies until a replica has the step:
 //!
 //! - The target of a migration confirms that a key has arrived. The source deletes its copy then.
 //! - The source answers ASK, because it does not have the key. A client may write the key at the
 //!   target then.
 //! - SETSLOT NODE gives a slot to the node (rule `own_slots_before`).
+//! - The source opens a slot, sends keys, or says that none is left (rule `confirms_departures`).
 //!
 //! The master waits for each replica that it has not marked FAIL, and one of them is enough. **At the time
 //! limit the reply becomes an error**, and a target deletes the keys that it has not confirmed. A master
@@ -17,6 +18,7 @@
 //! - **Seeded faults**: `ConfirmsAtTimeLimit` (S6m)
 
 use crate::config::Config;
+use crate::protocol::command::{Command, SetSlot};
 use crate::protocol::step::mutation;
 use crate::rules::Rules;
 use crate::state::NodeState;
@@ -35,6 +37,19 @@ pub enum Subject {
     /// SETSLOT NODE, if it gives slots to this node. A replica could replace the node without them.
     /// Here the whole command waits, not only its reply.
     SetSlot,
+    /// SETSLOT MIGRATING, MIGRATE, or a GETKEYSINSLOT that finds no key left. A replica could replace
+    /// the source, or has done so, with keys that the script does not see. The whole command waits.
+    Departure,
+}
+
+impl Subject {
+    /// Returns how a command waits that a master [announces](NodeState::own_slots_before).
+    pub fn of(command: &Command) -> Self {
+        match command {
+            Command::SetSlot { action: SetSlot::Migrating(_), .. } => Self::Departure,
+            _ => Self::SetSlot,
+        }
+    }
 }
 
 /// The moment at which the shell asks.
@@ -54,6 +69,9 @@ pub enum Phase {
     Overdue,
     /// The client of the reply has gone.
     Abandoned,
+    /// A departure waits, and its replicas have answered on the bus for the time limit of a SETSLOT without
+    /// confirming it. They have not taken over, and one that synchronises must not stop a move.
+    Lagging,
 }
 
 /// All that [`decide`] reads of a reply and of its node.
@@ -108,16 +126,18 @@ pub fn decide(config: &Config, wait: &Wait) -> Verdict {
     let (awaited, informed) = count(&wait.replicas);
     let is_confirmed = may_confirm(&config.rules, awaited, informed);
     let is_import = wait.subject == Subject::Import;
+    let is_departure = wait.subject == Subject::Departure;
     match wait.phase {
+        Phase::CannotWait | Phase::Lagging if is_departure => Verdict::Send,
         // A replica refuses SETSLOT and imports anyway. It answers ASK only to a READONLY client, and
         // knows itself that the key is gone.
         Phase::Due | Phase::CannotWait if wait.is_replica => Verdict::Send,
-        _ if wait.is_replica && wait.subject == Subject::SetSlot => Verdict::Send,
+        _ if wait.is_replica && (wait.subject == Subject::SetSlot || is_departure) => Verdict::Send,
         _ if wait.is_replica => Verdict::Disconnect,
         Phase::Due | Phase::CannotWait | Phase::Held | Phase::Overdue if is_confirmed => Verdict::Send,
         Phase::Overdue if mutation!(config, ConfirmsAtTimeLimit) => Verdict::Send,
         Phase::CannotWait => Verdict::Refuse,
-        Phase::Due | Phase::Held => Verdict::Hold,
+        Phase::Due | Phase::Held | Phase::Lagging => Verdict::Hold,
         // The error of an import leaves only when its keys are deleted.
         Phase::Overdue | Phase::Abandoned if is_import && !wait.may_write => Verdict::Hold,
         Phase::Overdue if !(is_import && wait.is_nested) => Verdict::Refuse,
@@ -148,9 +168,11 @@ pub const fn may_migrate(held_imports: usize) -> bool {
 ///
 /// The source of an import stands still meanwhile, so the time is a fraction of the node timeout. It
 /// grows by 100 ms for each megabyte, because a large key would otherwise fail at every attempt.
+/// A departure outlasts the time in which a dead replica is marked FAIL, so the move goes on then.
 pub fn time_limit_ms(subject: Subject, node_timeout_ms: u64, imported_bytes: u64) -> u64 {
     match subject {
         Subject::Ask => 500,
+        Subject::Departure => node_timeout_ms.saturating_mul(3).saturating_add(2_000),
         Subject::Import | Subject::SetSlot => {
             (node_timeout_ms / 4).clamp(500, 2_000).saturating_add(imported_bytes / 10_000)
         }

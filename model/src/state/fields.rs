@@ -95,6 +95,8 @@ node_state! {
         shard_draws: u32, since 17;
         /// The replica that has replaced the master of my shard, and has left it slots that have moved away.
         replaced_by: Option<NodeId>, since 19;
+        /// The slots that I was migrating when I was replaced, until my new master reports its slots.
+        left_open: BTreeSet<Slot>, since 21;
     }
 
     // Traces and digests leave these out. They have their default values in a new node.

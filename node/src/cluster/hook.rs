@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use slotproof_model::migrate::SourceClaim;
 use slotproof_model::migration::JobInput;
-use slotproof_model::shard::confirmation::{self, ListedReplica, Verdict, Wait};
+use slotproof_model::shard::confirmation::{self, ListedReplica, Subject, Verdict, Wait};
 use slotproof_model::shard::{self, ends_wait};
 use slotproof_model::{Command, Input, NodeId, OwnSlots, Slot, wire};
 use tokio::task::spawn_local;
@@ -281,6 +281,26 @@ impl ClusterHook for Hook {
         self.joined == Some(Ok(()))
             && Command::parse(&words)
                 .is_ok_and(|command| self.node.borrow_mut().awaits_epochs(server, client, &command))
+    }
+
+    fn confirms_departures(&self, slot: Slot) -> bool {
+        let cluster = self.node.borrow();
+        cluster.core.confirms_departures(slot, &cluster.config.rules)
+    }
+
+    fn refusal_of_empty_list(&self, slot: Slot, has_stream: bool) -> Option<&'static str> {
+        self.node.borrow().core.refusal_of_empty_list(slot, has_stream)
+    }
+
+    fn replicas_answer(&mut self, server: &mut Server<'_>, within_ms: u64) -> bool {
+        // The bus is not served before the node has joined.
+        self.joined == Some(Ok(())) && self.node.borrow_mut().replicas_answer(server, within_ms)
+    }
+
+    fn subject_of(&self, args: Args<'_>) -> Option<Subject> {
+        let words: Vec<&[u8]> = args.from(1).iter().collect();
+        let (command, cluster) = (Command::parse(&words).ok()?, self.node.borrow());
+        cluster.core.own_slots_before(&command, &cluster.config.rules).map(|_| Subject::of(&command))
     }
 
     fn tell_new_slots(&mut self, server: &mut Server<'_>, args: Args<'_>) -> bool {

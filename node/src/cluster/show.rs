@@ -66,7 +66,7 @@ fn refusal(cluster: &Cluster, call: &Call<'_>, command: &Command) -> Option<Stri
         {
             let replicas = Replica::all(&core.listed_replicas(), &call.control.streams(i64::MAX));
             let text = "SETSLOT NODE has to wait for a replica, so it can't run in a transaction or a script";
-            let verdict = cluster.decide_reply(&Wait::new(Subject::SetSlot, Phase::CannotWait, replicas));
+            let verdict = cluster.decide_reply(&Wait::new(Subject::of(command), Phase::CannotWait, replicas));
             (verdict != Verdict::Send).then(|| text.to_owned())
         }
         _ => None,

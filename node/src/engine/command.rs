@@ -124,6 +124,9 @@ impl Spec {
     }
 }
 
+/// The bit of CLUSTER GETKEYSINSLOT, beside those of [`Flag`], whose variants are fixed.
+const LISTS_SLOT: u32 = 1 << 27;
+
 /// A property of a command that is checked often.
 #[derive(Clone, Copy, Debug)]
 #[repr(u32)]
@@ -273,6 +276,7 @@ impl Command {
             ),
         ];
         let flags = flags.iter().filter(|(_, on)| *on).fold(0, |bits, (flag, _)| bits | *flag as u32);
+        let flags = if full_name == "cluster|getkeysinslot" { flags | LISTS_SLOT } else { flags };
         let subs = spec.subs.iter().map(|sub| {
             // This memory is never freed. It is allocated once for each subcommand.
             let full: &'static str = Box::leak(format!("{}|{}", spec.name, sub.name).into_boxed_str());
@@ -306,6 +310,12 @@ impl Command {
     /// Whether it has a property.
     pub fn has(&self, flag: Flag) -> bool {
         self.flags & flag as u32 != 0
+    }
+
+    /// Whether it is SETSLOT, MIGRATE or GETKEYSINSLOT, with which a script moves a slot.
+    #[inline]
+    pub(crate) fn moves_slot(&self) -> bool {
+        self.flags & (Flag::IsSetSlot as u32 | Flag::IsMigrate as u32 | LISTS_SLOT) != 0
     }
 
     /// Whether it deletes the keys of all slots.

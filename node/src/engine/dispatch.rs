@@ -5,15 +5,15 @@ use std::time::{Duration, Instant};
 
 use slotproof_model::migration::JobInput;
 use slotproof_model::pace::CRON_MS;
-use slotproof_model::{RequestKind, Route, RouteTable, key_slot};
+use slotproof_model::{RequestKind, Route, RouteTable, SLOTS, Slot, key_slot};
 
 use super::access::Origin;
 use super::transaction::enqueue;
 use super::{
     Blocked, Call, Command, Data, Flag, Place, ReplyMode, Server, Session, Waiting, monitor, slowlog,
 };
-use crate::replication::SetSlotStep;
-use crate::resp::{Args, Reply};
+use crate::replication::RequestStep;
+use crate::resp::{Args, Reply, parse_i64};
 
 /// Runs a request of a client (server.c `processCommand`). Every check before the command itself is
 /// here. Returns false if the request has to wait: the caller passes it again when the wait is
@@ -32,16 +32,18 @@ pub fn dispatch(server: &mut Server<'_>, client: Place, reply: &mut Reply, args:
             refuse(server, client, reply, Some(command), IMPORT_AFTER_STALL);
         }
         Some(command) if waits_for_job(server, client, command, args) => return false,
-        Some(command) if command.has(Flag::IsMigrate) && server.postpones_migrate(client) => return false,
+        Some(command)
+            if server.control.replication.holds_requests()
+                && waits_for_migrate(server, client, command, args) =>
+        {
+            return false;
+        }
         Some(command) => 'run: {
-            if command.has(Flag::IsSetSlot) {
-                if waits_for_epochs(server, client, args) {
-                    return false;
-                }
-                match server.set_slot_step(client, args) {
-                    SetSlotStep::Runs => {}
-                    SetSlotStep::Waits => return false,
-                    SetSlotStep::Fails(text) => {
+            if command.moves_slot() {
+                match step_of_move(server, client, command, args) {
+                    RequestStep::Runs => {}
+                    RequestStep::Waits => return false,
+                    RequestStep::Fails(text) => {
                         refuse(server, client, reply, Some(command), text);
                         break 'run;
                     }
@@ -77,6 +79,9 @@ pub fn dispatch(server: &mut Server<'_>, client: Place, reply: &mut Reply, args:
         // Its slot is held.
         None if server.control.clients[client].blocked.is_some() => return false,
         None => {}
+    }
+    if server.control.replication.holds_requests() {
+        server.forget_request(client);
     }
     let session = &mut server.control.clients[client];
     // ASKING holds for the next command, and for all of a transaction.
@@ -143,6 +148,63 @@ fn is_import(server: &Server<'_>, client: Place, command: &Command) -> bool {
     command.has(Flag::Asking) && !session.repeats && session.multi.is_none()
 }
 
+/// Returns what happens to a command with which a script moves a slot. It may wait for other nodes.
+fn step_of_move(server: &mut Server<'_>, client: Place, command: &Command, args: Args<'_>) -> RequestStep {
+    if command.has(Flag::IsSetSlot) {
+        match waits_for_epochs(server, client, args) {
+            true => RequestStep::Waits,
+            false => server.set_slot_step(client, args),
+        }
+    } else if command.has(Flag::IsMigrate) {
+        if server.postpones_migrate(client) {
+            return RequestStep::Waits;
+        }
+        command.keys(args).next().map_or(RequestStep::Runs, |key| server.migrate_step(client, key_slot(key)))
+    } else {
+        let number = parse_i64(&args[2]).and_then(|number| u16::try_from(number).ok());
+        let slot = number.filter(|&number| number < SLOTS && server.control.cluster_enabled()).map(Slot::new);
+        match slot.filter(|&slot| server.data.dbs[0].slot_len(slot) == 0) {
+            Some(slot) => server.empty_list_step(client, slot),
+            None => RequestStep::Runs,
+        }
+    }
+}
+
+/// Whether a write waits for a MIGRATE of its slot, which itself waits for a replica.
+fn waits_for_migrate(server: &mut Server<'_>, client: Place, command: &Command, args: Args<'_>) -> bool {
+    let session = &server.control.clients[client];
+    let is_client = !session.repeats && session.replica.is_none();
+    is_client
+        && !command.has(Flag::IsMigrate)
+        && writes_now(session, command)
+        && server.postpones_write(client, |server, slot| {
+            runs_any(&server.control.clients[client], command, args, |command, args| {
+                uses_any_slot(command, args) || command.keys(args).next().map(key_slot) == Some(slot)
+            })
+        })
+}
+
+/// Whether a command may use keys that it does not name.
+fn uses_any_slot(command: &Command, args: Args<'_>) -> bool {
+    command.is_flush() || command.has(Flag::IsScript) && command.keys(args).next().is_none()
+}
+
+/// Whether a request runs a command that passes a test: its own, or one of its transaction.
+fn runs_any(
+    session: &Session,
+    command: &Command,
+    args: Args<'_>,
+    test: impl Fn(&Command, Args<'_>) -> bool,
+) -> bool {
+    match &session.multi {
+        Some(multi) if command.has(Flag::IsExec) => {
+            multi.queue.iter().any(|(command, args)| test(command, args.args()))
+        }
+        Some(_) => false,
+        None => test(command, args),
+    }
+}
+
 /// Whether a SETSLOT waits for the epochs of other masters. In a transaction it waits before it is queued.
 fn waits_for_epochs(server: &mut Server<'_>, client: Place, args: Args<'_>) -> bool {
     let waits =
@@ -168,16 +230,7 @@ fn waits_for_job(server: &mut Server<'_>, client: Place, command: &Command, args
         return false;
     }
     let session = &mut server.control.clients[client];
-    let uses_any_slot = |command: &Command, args: Args<'_>| {
-        command.is_flush() || command.has(Flag::IsScript) && command.keys(args).next().is_none()
-    };
-    let may_use_held = match &session.multi {
-        Some(multi) if command.has(Flag::IsExec) => {
-            multi.queue.iter().any(|(command, args)| uses_any_slot(command, args.args()))
-        }
-        Some(_) => false,
-        None => uses_any_slot(command, args),
-    };
+    let may_use_held = runs_any(session, command, args, uses_any_slot);
     let is_client = !session.repeats && session.replica.is_none();
     let waits = is_client && (holds && may_use_held || is_paused && writes_now(session, command));
     if waits {

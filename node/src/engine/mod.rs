@@ -42,7 +42,7 @@ use std::time::{Duration, Instant};
 
 use slotproof_model::migrate::SourceClaim;
 use slotproof_model::migration::JobInput;
-use slotproof_model::shard::confirmation::{self, ListedReplica, Verdict, Wait};
+use slotproof_model::shard::confirmation::{self, ListedReplica, Subject, Verdict, Wait};
 use slotproof_model::{NodeId, RouteTable, Slot};
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
@@ -392,7 +392,31 @@ pub trait ClusterHook {
         false
     }
 
-    /// If a request gives slots to this node, tells the replicas that these slots come, and returns
+    /// Whether MIGRATE, and a GETKEYSINSLOT that finds no key, wait for a replica in this slot.
+    fn confirms_departures(&self, slot: Slot) -> bool {
+        let _ = slot;
+        false
+    }
+
+    /// Returns the error for a GETKEYSINSLOT that finds no key, if this node cannot know that.
+    fn refusal_of_empty_list(&self, slot: Slot, has_stream: bool) -> Option<&'static str> {
+        let _ = (slot, has_stream);
+        None
+    }
+
+    /// Pings the replicas that are not marked FAIL, and returns whether each was heard within this time.
+    fn replicas_answer(&mut self, server: &mut Server<'_>, within_ms: u64) -> bool {
+        let _ = (server, within_ms);
+        true
+    }
+
+    /// Returns how a request waits of which the replicas have to hear first. Its first argument is CLUSTER.
+    fn subject_of(&self, args: Args<'_>) -> Option<Subject> {
+        let _ = args;
+        Some(Subject::SetSlot)
+    }
+
+    /// If a request gives slots to this node or opens some, tells the replicas of that, and returns
     /// true. The first argument of the request is CLUSTER.
     fn tell_new_slots(&mut self, server: &mut Server<'_>, args: Args<'_>) -> bool {
         let _ = (server, args);

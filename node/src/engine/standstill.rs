@@ -18,11 +18,6 @@ pub(crate) struct Standstill {
 }
 
 impl Control {
-    /// Whether this node has stalled, and still waits for its peers.
-    pub(crate) fn is_waking(&self) -> bool {
-        self.standstill.holds_writes
-    }
-
     /// Begins to hold writes if the turn of the bus is overdue at this time.
     #[inline]
     pub(crate) fn notice_standstill(&mut self, now: Instant, unix_ms: i64) {

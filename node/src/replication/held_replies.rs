@@ -1,6 +1,5 @@
-//! Replies and requests that wait for a replica while a slot moves: the answer to imported keys, ASK,
-//! and SETSLOT NODE. [`confirmation`] decides over them. Here are only the offsets, the clock and the
-//! texts of the errors.
+//! Replies that wait for a replica while a slot moves: the answer to imported keys, and ASK.
+//! [`confirmation`] decides over them. Here are only the offsets, the clock and the texts of the errors.
 
 use slotproof_model::shard::confirmation::{self, Phase, Replica, Stream, Subject, Verdict, Wait};
 use slotproof_model::{Config, Rules};
@@ -8,18 +7,16 @@ use slotproof_model::{Config, Rules};
 use super::Stage;
 use crate::config::key;
 use crate::engine::{Blocked, Call, Control, Place, ReplyMode, Server, Waiting};
-use crate::resp::{Args, Reply};
+use crate::resp::Reply;
 
 /// The error in place of ASK.
 const ASK_UNCONFIRMED: &str = "-TRYAGAIN The key has left this node, and no replica has confirmed that yet";
 /// The error in place of the answer to an imported key.
 const IMPORT_UNCONFIRMED: &str =
     "-NOREPLICAS No replica of this node has confirmed the imported keys in time";
-/// The error of SETSLOT NODE.
-const SLOT_UNCONFIRMED: &str = "-NOREPLICAS No replica of this node has confirmed the new slots in time";
 
 /// The offset of a step that is not in the stream yet. No replica has it.
-const UNSENT: i64 = i64::MAX;
+pub(super) const UNSENT: i64 = i64::MAX;
 
 /// The greatest number of streams that are remembered until the bus names their replicas.
 const MAX_NEWCOMERS: usize = 64;
@@ -34,12 +31,9 @@ pub(super) struct Answers {
     overdue: Option<i64>,
     /// Clients whose MIGRATE waits until all imported keys are confirmed.
     after_imports: Vec<Place>,
-    announcements: Vec<Announcement>,
     /// The replicas that have connected, and that the bus has not named yet. Each has the last time at
     /// which it was connected, as Unix time in milliseconds.
     newcomers: Vec<((String, u16), i64)>,
-    /// How many reports of slots without an announcement the stream has had.
-    pub(super) reports: u64,
 }
 
 /// The output of one turn of a client, which waits.
@@ -72,34 +66,10 @@ struct Imports {
     is_nested: bool,
 }
 
-/// A report to the replicas that a waiting SETSLOT NODE gives slots to this server.
-#[derive(Clone, Copy, Debug)]
-struct Announcement {
-    client: Place,
-    /// The offset after the report.
-    offset: i64,
-    /// The result of [`super::Replication::report_stamp`] at that time.
-    stamp: (u64, bool),
-    until_ms: i64,
-}
-
-/// What happens to a SETSLOT.
-pub(crate) enum SetSlotStep {
-    Runs,
-    Waits,
-    Fails(&'static str),
-}
-
 impl super::Replication {
     /// Whether a MIGRATE need not wait for the answers to imported keys.
     pub(crate) fn imports_are_confirmed(&self) -> bool {
         confirmation::may_migrate(self.answers.held.iter().filter(|answer| answer.imports.is_some()).count())
-    }
-
-    /// Returns a value that changes when a replica may lack an earlier announcement: a later report
-    /// has replaced it, or the replica has joined after it.
-    fn report_stamp(&self) -> (u64, bool) {
-        (self.answers.reports, self.joined)
     }
 }
 
@@ -233,7 +203,7 @@ impl Server<'_> {
     }
 
     /// Returns when a wait for a replica fails that begins now, as Unix time in milliseconds.
-    fn end_of_wait(&self, subject: Subject, imported_bytes: usize) -> i64 {
+    pub(super) fn end_of_wait(&self, subject: Subject, imported_bytes: usize) -> i64 {
         let node_timeout = self.control.config.int(key::CLUSTER_NODE_TIMEOUT).unsigned_abs();
         let limit_ms = confirmation::time_limit_ms(subject, node_timeout, imported_bytes as u64);
         self.data.now_ms.saturating_add_unsigned(limit_ms)
@@ -330,56 +300,8 @@ impl Server<'_> {
                 session.kill();
             }
         }
-        replication.answers.announcements.retain(|other| other.client != client);
         replication.joined |= session.has_told_slots;
-    }
-
-    /// Lets a client wait before a SETSLOT that gives slots to this server, until a replica knows of
-    /// them. The request comes here again after each wait.
-    pub(crate) fn set_slot_step(&mut self, client: Place, args: Args<'_>) -> SetSlotStep {
-        let replication = &mut self.control.replication;
-        let earlier = replication.answers.announcements.extract_if(.., |it| it.client == client).next();
-        let stamp = replication.report_stamp();
-        // A queued SETSLOT can't wait. It fails when it runs, if it would have to.
-        if self.control.clients[client].multi.is_some() {
-            return SetSlotStep::Runs;
-        }
-        let (phase, until_ms) = match earlier {
-            None => (Phase::Due, self.end_of_wait(Subject::SetSlot, 0)),
-            Some(it) if it.until_ms <= self.data.now_ms => (Phase::Overdue, it.until_ms),
-            Some(it) => (Phase::Held, it.until_ms),
-        };
-        let announced = earlier.filter(|it| it.stamp == stamp).map_or(UNSENT, |it| it.offset);
-        match self.verdict(Subject::SetSlot, phase, announced) {
-            Verdict::Send => return SetSlotStep::Runs,
-            Verdict::Hold => {}
-            _ => {
-                // The next report takes the announcement back.
-                self.control.replication.joined = true;
-                return SetSlotStep::Fails(SLOT_UNCONFIRMED);
-            }
-        }
-        if self.with_cluster(|cluster, server| cluster.tell_new_slots(server, args)) != Some(true) {
-            return SetSlotStep::Runs;
-        }
-        self.control.replication.answers.reports = stamp.0;
-        let offset = self.last_write(client).max(self.control.replication_offset());
-        self.control.replication.asks = true;
-        self.hand_over();
-        let session = &mut self.control.clients[client];
-        session.has_told_slots = true;
-        session.blocked = Some(Blocked { why: Waiting::Informed { offset }, until_ms: Some(until_ms) });
-        self.control.replication.answers.announcements.push(Announcement { client, offset, stamp, until_ms });
-        SetSlotStep::Waits
-    }
-
-    /// Wakes the clients whose SETSLOT may run, because a replica knows of the slots.
-    fn wake_informed(&self) {
-        for announcement in &self.control.replication.answers.announcements {
-            if self.is_known(announcement.offset) {
-                self.control.clients[announcement.client].outbox.wake.notify_one();
-            }
-        }
+        self.forget_request(client);
     }
 
     /// Lets a client wait before its MIGRATE until all imported keys are confirmed.
@@ -397,12 +319,7 @@ impl Server<'_> {
         waits
     }
 
-    /// Whether a SETSLOT may run whose announcement ends at this offset.
-    pub(crate) fn is_known(&self, offset: i64) -> bool {
-        self.verdict(Subject::SetSlot, Phase::Held, offset) == Verdict::Send
-    }
-
-    fn verdict(&self, subject: Subject, phase: Phase, offset: i64) -> Verdict {
+    pub(super) fn verdict(&self, subject: Subject, phase: Phase, offset: i64) -> Verdict {
         self.decide(&self.wait(subject, phase, offset))
     }
 

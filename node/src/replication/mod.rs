@@ -15,6 +15,7 @@ mod failover;
 mod follow;
 mod full_sync;
 mod held_replies;
+mod held_requests;
 mod lineage;
 mod link;
 mod repeater;
@@ -40,7 +41,7 @@ pub(crate) use copy_from_replica::copy_from_replica;
 pub(crate) use durable::{FileWait, NO_AOF};
 pub(crate) use follow::CurrentData;
 pub use follow::{Link, Master};
-pub(crate) use held_replies::SetSlotStep;
+pub(crate) use held_requests::RequestStep;
 pub(crate) use lineage::seed;
 pub use repeater::Repeater;
 pub(crate) use replicas::MASTERDOWN;
@@ -54,6 +55,7 @@ use dumps::SharedDump;
 use failover::Failover;
 use full_sync::Loads;
 use held_replies::Answers;
+use held_requests::Requests;
 use lineage::Driven;
 use unapplied::Unapplied;
 
@@ -93,6 +95,7 @@ pub struct Replication {
     /// Clients that have called WAIT or WAITAOF. For some of them the wait may have ended.
     waiting: BTreeSet<Place>,
     answers: Answers,
+    requests: Requests,
     unapplied: Unapplied,
     /// Present while this node does not join its cluster.
     stays_out: Option<StaysOut>,

@@ -39,7 +39,7 @@ impl Server<'_> {
             return;
         }
         self.propagate_dropped();
-        self.control.replication.answers.reports += 1;
+        self.control.replication.requests.reports += 1;
         let text = [SLOTS_OF_MASTER, slots().as_bytes()].concat();
         self.control.propagation.add_for_replicas(OwnedArgs::new([&b"ECHO"[..], &text]).args());
     }

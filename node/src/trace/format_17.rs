@@ -20,5 +20,5 @@ pub(super) fn beginning(bytes: &[u8]) -> postcard::Result<Beginning> {
     NodeState::deserialize_format::<_, 16>(&mut reader)?;
     let (_, jobs) = postcard::take_from_bytes::<BeforeJobs>(reader.finalize()?)?;
     let rest = jobs.strip_prefix(&NO_JOBS).ok_or(postcard::Error::SerdeDeCustom)?;
-    super::format_18::beginning(&[&bytes[..bytes.len() - jobs.len()], &NO_JOBS_NOW, rest].concat())
+    super::format_18::beginning::<18>(&[&bytes[..bytes.len() - jobs.len()], &NO_JOBS_NOW, rest].concat())
 }

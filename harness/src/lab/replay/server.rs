@@ -105,7 +105,8 @@ impl Servers {
         // The replay holds the bus, so no PING would be answered. The run has the awaited heartbeats
         // before the command, unless their sender may be silent for the node timeout.
         variant.rules.new_owners_ask_epochs = false;
-        variant.rules.sources_ask_replicas = false;
+        // It holds the streams too. A run has the same keys at the replica before a key leaves.
+        variant.rules.departures_reach_replicas = false;
         let variant = serde_json::to_string(&variant).map_err(std::io::Error::other)?;
         Ok(Program::Slotproof(self.tool.clone(), vec!["variant-node".into(), variant]))
     }

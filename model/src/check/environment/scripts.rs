@@ -9,7 +9,6 @@ use crate::check::scenario::{OperatorSpec, Refusal, Scenario, ScenarioError, Scr
 use crate::config::Config;
 use crate::migrate::{AfterFailure, AfterReply, Failure, SourceClaim, Transfer};
 use crate::migration::JobCommand;
-use crate::protocol::command::Command;
 use crate::route::{RequestKind, Route};
 use crate::shard::confirmation::may_migrate;
 use crate::types::id::{Epoch, NodeId};
@@ -176,16 +175,6 @@ pub(crate) trait Operating<K: Keys>: Serving<K> {
     fn ways_to_recover(&self, s: &Self::State, scripts: &Scripts, place: Place) -> Vec<usize> {
         let is_over = |at: &usize| matches!(self.turn(s, &scripts.lines[*at], |_| 0), Turn::WaitIsOver);
         scripts.recoveries(place).filter(is_over).collect()
-    }
-
-    /// Returns the peers whose heartbeats a node awaits before a command. Of the replicas without a
-    /// stream, only those that have become masters have news.
-    fn peers_to_ask(&self, s: &Self::State, at: usize, command: &Command) -> Vec<NodeId> {
-        let (core, rules) = (self.core(s, at), &self.config(s, at).rules);
-        let is_master = |id| self.node_named(s, &id).is_some_and(|node| self.core(s, node).is_master());
-        let mut peers = core.masters_to_ask_before(command, rules);
-        peers.extend(core.replicas_to_ask_before(command, rules, |peer| !is_master(peer.id)));
-        peers
     }
 
     /// Whether a node reads MIGRATE or RESTORE-ASKING now.

@@ -20,8 +20,9 @@ use crate::migration::JobInput;
 use crate::pace::Millis;
 use crate::protocol::command::{Command, Failover};
 use crate::route::Route;
-use crate::shard::confirmation::Subject;
+use crate::shard::confirmation::{Phase, Subject, Verdict};
 use crate::types::id::{Epoch, NodeId};
+use crate::types::slot::Slot;
 
 /// How many keys one MIGRATE of a rebalance sends.
 const BATCH_KEYS: u64 = 1_000;
@@ -155,21 +156,40 @@ impl Run<'_> {
                 self.order(who, at, Step::Job(JobInput::Command { command, dice }))
             }
             (Turn::Command(at), ScriptStep::Command { input, .. }) => self.command(who, at, input.clone()),
-            (Turn::Move(all), &ScriptStep::Move { to, .. }) => {
-                if let Some(migrate) = self.operators[who].random.pick(&all) {
+            (Turn::Move(all), &ScriptStep::Move { from, to, slot, .. }) => {
+                let slot = Slot::new(slot);
+                let waits = self.nodes[from].core.confirms_departures(slot, &self.nodes[from].config.rules);
+                let ready: Vec<_> =
+                    all.iter().copied().filter(|it| !waits || self.replica_agrees(from, &[it.key])).collect();
+                if !all.is_empty() {
+                    let migrate = self.operators[who].random.pick(&ready)?;
                     return self.begin_migrate(who, migrate);
                 }
+                if let Some(why) = self.nodes[from].core.refusal_of_empty_list(slot, self.is_linked(from)) {
+                    return self.refused(who, why);
+                }
+                let of_slot = || (0..self.plan.keys.len()).filter(|key| self.plan.keys[*key].slot == slot);
+                (!waits || self.replica_agrees(from, &of_slot().collect::<Vec<_>>())).then_some(())?;
                 // The time for the keys that the run does not follow passes at the end. Each batch takes
-                // GETKEYSINSLOT, MIGRATE, RESTORE, and the wait for a replica if there is one.
+                // GETKEYSINSLOT, MIGRATE, RESTORE, and a wait at each end that has a replica.
                 let (keys, trips) = (
                     self.unfollowed_keys(1),
-                    3 + u64::from(!self.is_confirmed(to, Subject::Import, u64::MAX)),
+                    3 + u64::from(!self.is_confirmed(to, Subject::Import, u64::MAX))
+                        + u64::from(waits && !self.is_confirmed(from, Subject::Departure, u64::MAX)),
                 );
                 let trips = (keys.div_ceil(BATCH_KEYS) * trips).max(1);
                 Some((Outcome::Done, self.settings.copy_time(keys) + trips * self.round_trip()))
             }
             _ => None,
         }
+    }
+
+    /// Whether a master waits for no replica, or one has the same values of these keys.
+    fn replica_agrees(&self, at: usize, keys: &[usize]) -> bool {
+        let has_values =
+            |replica| keys.iter().all(|&key| host().value(self, replica, key) == host().value(self, at, key));
+        let describe = |(replica, is_fail)| (is_fail, self.has_stream(replica, at, 0) && has_values(replica));
+        host().held_reply(self, at, (Subject::Departure, Phase::Due), describe) == Verdict::Send
     }
 
     /// Sends a CLUSTER command. The replicas of the node hear of some commands first.
@@ -184,10 +204,10 @@ impl Run<'_> {
         if let Some(now) = self.repetitions(who, at, &input) {
             self.tell_replicas(who, at, now.may_send, Report::Command(input.clone()))?;
             self.repetitions(who, at, &input).filter(|now| now.may_execute && !now.needs_timeout)?;
-        } else if let Some(slots) = host().announcement(self, at, &input) {
+        } else if let Some((subject, slots)) = host().announcement(self, at, &input) {
             let mark =
                 self.tell_replicas(who, at, !host().holds_writes(self, at), Report::Slots(slots.into()))?;
-            self.is_confirmed(at, Subject::SetSlot, mark).then_some(())?;
+            self.is_confirmed(at, subject, mark).then_some(())?;
         }
         self.order(who, at, Step::Bus(input))
     }
@@ -196,7 +216,7 @@ impl Run<'_> {
     fn awaits_epochs(&mut self, who: usize, at: usize, input: &Input) -> bool {
         let Input::Command { command, .. } = input else { return false };
         let (now, mut waits) = (self.clock(), false);
-        for id in host().peers_to_ask(self, at, command) {
+        for id in self.nodes[at].core.masters_to_ask_before(command, &self.nodes[at].config.rules) {
             let (name, Some(master)) = (self.names.number(&id), self.position(&id)) else { continue };
             let epoch = self.nodes[master].core.myself().config_epoch;
             if let Entry::Vacant(entry) = self.operators[who].asked.entry(id) {

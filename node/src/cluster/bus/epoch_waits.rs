@@ -1,16 +1,11 @@
 //! Asks other masters for their epochs before a command
-//! ([`slotproof_model::NodeState::masters_to_ask_before`]), and replicas whether they still follow
-//! ([`slotproof_model::NodeState::replicas_to_ask_before`]).
+//! ([`slotproof_model::NodeState::masters_to_ask_before`]), and replicas whether they still follow.
 
-use slotproof_model::pace::Millis;
-use slotproof_model::{Command, NodeId, Peer};
+use slotproof_model::pace::{CRON_MS, Millis};
+use slotproof_model::{Command, NodeId};
 
 use crate::cluster::Cluster;
 use crate::engine::{Place, PongNumber, Server};
-
-/// The longest wait for a replica that this node has heard since its start. Such a replica has most
-/// likely failed, and must not stop a move for a whole node timeout.
-const HEARD_REPLICA_TIMEOUT: Millis = 1_000;
 
 impl Cluster {
     /// Returns whether a client's command has to wait for a PONG. It sends the PINGs that it has not
@@ -22,14 +17,7 @@ impl Cluster {
         command: &Command,
     ) -> bool {
         let mut waits = false;
-        let has_stream = |peer: &Peer| {
-            let address = (peer.address.ip.to_string(), self.replication_port(&peer.address));
-            // After a stall, the end of a stream may still wait in its socket.
-            !server.control.is_waking()
-                && server.control.replicas().any(|(session, _)| session.replica_address() == address)
-        };
-        let replicas = self.core.replicas_to_ask_before(command, &self.config.rules, has_stream);
-        for id in self.core.masters_to_ask_before(command, &self.config.rules).into_iter().chain(replicas) {
+        for id in self.core.masters_to_ask_before(command, &self.config.rules) {
             let awaited = match server.control.clients[client].awaited_pongs.get(&id) {
                 Some(awaited) => *awaited,
                 None => Some(self.ask_for_epoch(server, id)),
@@ -41,25 +29,39 @@ impl Cluster {
         waits
     }
 
+    /// Pings the replicas that a request waits for, and returns whether each was heard within this time.
+    /// One without an address cannot be asked, and is never marked FAIL.
+    pub(crate) fn replicas_answer(&mut self, server: &mut Server<'_>, within: Millis) -> bool {
+        let (me, now) = (Some(self.core.me()), self.now());
+        let asked =
+            self.core.peers().iter().filter(|it| it.master == me && !it.is_fail() && !it.no_address());
+        let mut all_answer = true;
+        for id in asked.map(|it| it.id).collect::<Vec<_>>() {
+            let clock = self.clocks.of(&id);
+            let silence = (clock.data_received != 0).then(|| now.saturating_sub(clock.data_received));
+            if clock.ping_sent == 0 && silence.is_none_or(|it| it >= CRON_MS) {
+                self.ping(server, id);
+            }
+            all_answer &= silence.is_some_and(|it| it < within);
+        }
+        all_answer
+    }
+
     /// Sends a PING, and returns which PONG will answer it.
-    fn ask_for_epoch(&mut self, server: &mut Server<'_>, peer: NodeId) -> PongNumber {
-        self.ping(server, peer);
+    fn ask_for_epoch(&mut self, server: &mut Server<'_>, master: NodeId) -> PongNumber {
+        self.ping(server, master);
         // Without a connection no PING has left, and the wait must still end.
         let now = self.now();
-        self.clocks.at(peer).await_pong(now);
-        let number = self.links.outbound(&peer).unwrap_or(0);
+        self.clocks.at(master).await_pong(now);
+        let number = self.links.outbound(&master).unwrap_or(0);
         (number, self.links.get(number).map_or(0, |link| link.answered + u64::from(link.unanswered)))
     }
 
-    fn still_awaits(&mut self, peer: &NodeId, pong: PongNumber) -> bool {
-        let clock = self.clocks.of(peer);
-        let is_heard_replica = clock.data_received != 0 && self.core.peer(peer).is_some_and(Peer::is_replica);
-        let timeout =
-            if is_heard_replica { self.node_timeout.min(HEARD_REPLICA_TIMEOUT) } else { self.node_timeout };
-        if clock.is_silent(self.now(), timeout) {
+    fn still_awaits(&mut self, master: &NodeId, pong: PongNumber) -> bool {
+        if self.clocks.of(master).is_silent(self.now(), self.node_timeout) {
             return false;
         }
-        let number = self.links.outbound(peer).unwrap_or(0);
+        let number = self.links.outbound(master).unwrap_or(0);
         let Some(link) = self.links.get_mut(number) else { return true };
         // An earlier PONG may be older than the last move. Each PONG on a later connection is new.
         let is_missing = link.answered == 0 || (number, link.answered) < pong;

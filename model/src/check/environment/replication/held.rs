@@ -61,11 +61,12 @@ pub(crate) trait Holding<K: Keys>: Serving<K> {
         confirmation::decide(self.config(s, master), &wait)
     }
 
-    /// Returns what a master tells its replicas before a command gives it slots. The command then waits as
-    /// [`Subject::SetSlot`].
-    fn announcement(&self, s: &Self::State, master: usize, input: &Input) -> Option<OwnSlots> {
+    /// Returns how a command waits that gives a master slots or opens some, and what the master tells its
+    /// replicas first.
+    fn announcement(&self, s: &Self::State, master: usize, input: &Input) -> Option<(Subject, OwnSlots)> {
         let Input::Command { command, .. } = input else { return None };
-        self.core(s, master).own_slots_before(command, &self.config(s, master).rules)
+        let told = self.core(s, master).own_slots_before(command, &self.config(s, master).rules)?;
+        Some((Subject::of(command), told))
     }
 
     /// Whether the replicas of a master repeat commands of this kind.

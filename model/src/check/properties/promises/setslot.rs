@@ -73,13 +73,12 @@ pub(super) fn results(s: &Observed<'_>) -> Kept {
             takes(s, slot)?;
         }
     }
-    if let (SetSlot::Migrating(_), Some(command)) = (action, s.command()) {
-        let asked = s.old.replicas_to_ask_before(command, s.rules(), |_| false);
-        let mut replicas =
-            others(s.old).filter(|p| p.master == Some(me) && !p.flags.any(DOWN) && !p.no_address());
+    if let (SetSlot::Migrating(Ok(target)), Some(command)) = (action, s.command()) {
+        let is_told = s.old.own_slots_before(command, s.rules()).map(|it| it.migrating);
+        let must_tell = s.rules().migrations_reach_replicas && *target != me && s.old.successor().is_none();
         need(
-            replicas.all(|p| asked.contains(&p.id) == s.rules().sources_ask_replicas),
-            "does not ask its replicas as its rules say",
+            is_told.as_ref() == must_tell.then_some(&s.new.migrating),
+            "does not tell its replicas first as its rules say",
         )?;
     }
     let is_emptied = head.slot_count > 0 && s.new.peer(&head.id).is_some_and(|p| p.slot_count == 0);

@@ -1,6 +1,5 @@
 //! Holds a command while its receiver asks other masters for their epochs
-//! ([`NodeState::masters_to_ask_before`](crate::NodeState::masters_to_ask_before)), or a replica
-//! that has replaced it.
+//! ([`NodeState::masters_to_ask_before`](crate::NodeState::masters_to_ask_before)).
 //!
 //! A world waits for less than a node does, so it has all runs of the node. It awaits only the greatest
 //! epoch, as that was when the operator came to the command. Any message may bring it. The wait ends
@@ -19,11 +18,8 @@ use crate::types::id::Epoch;
 /// Whether a step of a script can have to wait for epochs.
 pub(crate) fn may_ask_epochs(step: &ScriptStep, configs: &[Config]) -> bool {
     let ScriptStep::Command { at, input: Input::Command { command, .. }, .. } = step else { return false };
-    match command {
-        Command::SetSlot { action: SetSlot::Node(_), .. } => configs[*at].rules.new_owners_ask_epochs,
-        Command::SetSlot { action: SetSlot::Migrating(_), .. } => configs[*at].rules.sources_ask_replicas,
-        _ => false,
-    }
+    configs[*at].rules.new_owners_ask_epochs
+        && matches!(command, Command::SetSlot { action: SetSlot::Node(_), .. })
 }
 
 impl World {
@@ -60,7 +56,7 @@ impl World {
             return Vec::new();
         }
         let core = self.core(s, *at);
-        let asked = self.peers_to_ask(s, *at, command);
+        let asked = core.masters_to_ask_before(command, &self.config(s, *at).rules);
         let unknown = |of: u8| {
             let master = usize::from(of);
             if master >= self.shape.nodes || !self.answers_in_time(s, master, *at) {

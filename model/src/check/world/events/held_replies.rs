@@ -7,14 +7,17 @@
 //! time limit may also end while its stream does not flow.
 
 use crate::check::environment::methods::*;
+use crate::check::environment::scripts::Outcome;
 use crate::check::explore::StepKind;
-use crate::check::scenario::FaultKind;
+use crate::check::scenario::{FaultKind, Refusal, ScriptStep};
 use crate::check::world::shell::In;
+use crate::check::world::state::departed::keys_of;
 use crate::check::world::state::{Label, Life, OperatorPhase, Rest};
 use crate::check::world::store::data::Entry;
 use crate::check::world::store::successors::Events;
 use crate::check::world::{Move, World};
 use crate::shard::confirmation::{self, Phase, Subject, Verdict};
+use crate::types::slot::Slot;
 
 /// A reply of a master, with the step that it relies on.
 #[derive(Clone, Copy)]
@@ -23,8 +26,10 @@ pub(crate) enum Reply {
     Import(usize),
     /// ASK for this key.
     Ask(usize),
-    /// SETSLOT NODE, which the master announces with this input for its replicas.
-    SetSlot(In),
+    /// A SETSLOT, which the master announces with this input for its replicas.
+    SetSlot(Subject, In),
+    /// MIGRATE of these keys, or the answer that none of them is left. Each key is a bit.
+    Departure(u8),
 }
 
 /// What the end of a time limit does.
@@ -35,6 +40,8 @@ pub(crate) enum TimeLimit {
     Import { transfer: u8, is_confirmed: bool, repeats: bool },
     /// The next command of this operator is refused. An operator that repeats it needs no step.
     SetSlot { operator: u8 },
+    /// The source refuses the next request of this operator's MOVE.
+    Departure { operator: u8 },
 }
 
 impl World {
@@ -50,25 +57,30 @@ impl World {
         let subject = match reply {
             Reply::Import(_) => Subject::Import,
             Reply::Ask(_) => Subject::Ask,
-            Reply::SetSlot(_) => Subject::SetSlot,
+            Reply::SetSlot(subject, _) => subject,
+            Reply::Departure(_) => Subject::Departure,
         };
         self.held_reply(s, master, (subject, phase), describe)
     }
 
     /// Returns whether a replica has the step that a reply of its master relies on.
     fn has_step(&self, s: &Rest, master: usize, replica: usize, reply: Reply) -> bool {
+        let state = s.nodes[replica].state;
+        let follows = || self.contents.outline(state).replica_of.map(usize::from) == Some(master);
         match reply {
             Reply::Import(key) | Reply::Ask(key) if self.shape.streams => {
                 self.has_acknowledged_key(s, master, replica, key)
             }
-            Reply::SetSlot(told) if self.shape.streams => {
+            Reply::SetSlot(_, told) if self.shape.streams => {
                 self.has_acknowledged_slots(s, master, replica, told)
             }
             Reply::Import(key) | Reply::Ask(key) => s.keys[key].memory[replica] == s.keys[key].memory[master],
-            Reply::SetSlot(announcement) => {
-                let state = s.nodes[replica].state;
-                let follows = self.contents.outline(state).replica_of.map(usize::from) == Some(master);
-                follows && !self.contents.step(s.actor(replica), announcement).changes(state)
+            Reply::SetSlot(_, announcement) => {
+                follows() && !self.contents.step(s.actor(replica), announcement).changes(state)
+            }
+            Reply::Departure(keys) => {
+                follows()
+                    && keys_of(keys).all(|key| self.has_step(s, master, replica, Reply::Ask(key.into())))
             }
         }
     }
@@ -116,7 +128,61 @@ impl World {
     /// Returns what the time limit does to a reply, if it can end now.
     fn at_time_limit(&self, s: &Rest, master: usize, reply: Reply) -> Option<Verdict> {
         let can_end = s.runs(master) && self.listed_replicas(s, master).any(|(it, _)| self.is_slow(s, it));
-        can_end.then(|| self.verdict(s, master, reply, Phase::Overdue))
+        let is_departure = matches!(reply, Reply::Departure(_) | Reply::SetSlot(Subject::Departure, _));
+        let lags = || is_departure && self.replicas_answer(s, master);
+        can_end.then(|| self.verdict(s, master, reply, if lags() { Phase::Lagging } else { Phase::Overdue }))
+    }
+
+    /// Returns whether each replica that a master has not marked FAIL still follows it, and can say so.
+    fn replicas_answer(&self, s: &Rest, master: usize) -> bool {
+        self.listed_replicas(s, master).all(|(replica, is_marked)| {
+            let follows = self.contents.outline(s.nodes[replica].state).replica_of == Some(master as u8);
+            is_marked || follows && s.runs(replica) && self.open_both(s, master, replica)
+        })
+    }
+
+    /// Returns whether the source of an operator's MOVE executes MIGRATE of a key now, or without a key,
+    /// whether it says that none is left. Adds the step in which it refuses that.
+    pub(super) fn lets_depart(
+        &self,
+        s: &Rest,
+        who: usize,
+        key: Option<usize>,
+        steps: &mut Events<'_>,
+    ) -> bool {
+        let (scripts, line) = (&self.scripts[who], usize::from(s.operators[who].at));
+        let Some(ScriptStep::Move { from, slot, .. }) = scripts.lines[line] else { return true };
+        let (core, slot) = (self.core(s, from), Slot::new(slot));
+        let (may_go, may_fail) = if core.confirms_departures(slot, &self.config(s, from).rules) {
+            let all =
+                (0..self.shape.keys).filter(|it| key.map_or(self.slot_of(s, *it) == slot, |key| key == *it));
+            let reply = Reply::Departure(all.fold(0, |bits, key| bits | 1 << key));
+            (self.may_reply(s, from, reply), self.may_refuse(s, from, reply))
+        } else {
+            let is_refused = key.is_none() && self.doubts_empty_list(s, from, slot);
+            (!is_refused, is_refused)
+        };
+        if may_fail && scripts.refusal(line) != Refusal::Waits {
+            let mut next = s.next();
+            self.goes_to(&mut next, who, scripts.after(line, Outcome::Refused));
+            steps.add(
+                Move::TimeLimit(TimeLimit::Departure { operator: who as u8 }),
+                StepKind::Fair,
+                &mut next,
+            );
+        }
+        may_go
+    }
+
+    /// Returns whether a replica refuses to say that a slot has no key. Without `[streams]` only the report
+    /// of its master shows that it is connected, so it may always be connected to one that sends none.
+    fn doubts_empty_list(&self, s: &Rest, node: usize, slot: Slot) -> bool {
+        let Some(master) = self.contents.outline(s.nodes[node].state).replica_of else { return false };
+        let has_stream = match self.shape.streams {
+            true => self.online(s, node).is_some(),
+            false => !self.contents.configs[usize::from(master)].rules.replicas_know_open_slots,
+        };
+        self.core(s, node).refusal_of_empty_list(slot, has_stream).is_some()
     }
 
     /// Returns whether a reply may leave that is due now, at once or at its time limit. An ASK that is
@@ -181,8 +247,22 @@ impl World {
                         "a replica of {master} does not acknowledge CLUSTER {text} in time -> refused: NOREPLICAS"
                     );
                 }
-                let master = self.told_before(s, operator.into()).map_or("?", |(at, _)| self.name(at as u8));
-                format!("no replica of {master} confirms its new slot in time -> refused: NOREPLICAS")
+                let told = self.told_before(s, operator.into());
+                let master = told.map_or("?", |(at, ..)| self.name(at as u8));
+                let what = if matches!(told, Some((_, Subject::Departure, _))) { "open" } else { "new" };
+                format!("no replica of {master} confirms its {what} slot in time -> refused: NOREPLICAS")
+            }
+            TimeLimit::Departure { operator } => {
+                let who = usize::from(operator);
+                let line = &self.scripts[who].lines[usize::from(s.operators[who].at)];
+                let Some(ScriptStep::Move { from, .. }) = *line else { return String::new() };
+                let source = self.name(from as u8);
+                match self.core(s, from).is_master() {
+                    true => {
+                        format!("no replica of {source} confirms its keys in time -> refused: NOREPLICAS")
+                    }
+                    false => format!("operator at {source}: GETKEYSINSLOT -> refused: it was replaced"),
+                }
             }
         }
     }

@@ -17,7 +17,7 @@ use crate::check::world::store::successors::Events;
 use crate::check::world::{Move, World};
 use crate::input::Input;
 use crate::protocol::command::Command;
-use crate::shard::confirmation::{Phase, Verdict};
+use crate::shard::confirmation::{Phase, Subject, Verdict};
 use crate::types::id::{Epoch, NodeId};
 
 impl World {
@@ -72,7 +72,9 @@ impl World {
             Turn::Command(node) => self.sends_command(s, who, line, node, steps),
             Turn::Move(_) if scripts.drops.contains(&line) => self.drops(s, who, line, steps),
             Turn::Move(all) if all.is_empty() => {
-                self.jumps(s, who, line + 1, Move::Migrate { operator, key: None }, steps)
+                if self.lets_depart(s, who, None, steps) {
+                    self.jumps(s, who, line + 1, Move::Migrate { operator, key: None }, steps);
+                }
             }
             Turn::Move(all) => all.into_iter().for_each(|it| self.sends_migrate(s, who, line, it, steps)),
         }
@@ -80,7 +82,7 @@ impl World {
 
     fn sends_command(&self, s: &Rest, who: usize, line: usize, node: usize, steps: &mut Events<'_>) {
         let (operator, repeats) = (who as u8, self.scripts[who].refusal(line) == Refusal::Waits);
-        let held = self.told_before(s, who).map(|(_, announcement)| Reply::SetSlot(announcement));
+        let held = self.told_before(s, who).map(|(_, subject, told)| Reply::SetSlot(subject, told));
         let acks = self.replicas_repeat(s, who, steps);
         if !repeats && held.is_some_and(|reply| self.may_refuse(s, node, reply))
             || acks.is_some_and(|acks| acks.may_time_out)
@@ -109,7 +111,10 @@ impl World {
             self.tried.move_refused(step, || self.error(s, from as u8, route));
             self.ends_attempt(&mut next, who, Outcome::Refused);
             steps.add(what, StepKind::Fair, &mut next);
-        } else if !s.nodes[to].life.has_ended() && self.open_both(s, from, to) {
+        } else if self.lets_depart(s, who, Some(key), steps)
+            && !s.nodes[to].life.has_ended()
+            && self.open_both(s, from, to)
+        {
             let (label, operator) = (s.keys[key].memory[from], Some(who as u8));
             let claimed_epoch = claimed_epoch.and_then(|epoch| epoch.0.try_into().ok());
             let sent = TransferCell { label, replace, claimed_epoch, operator, ..TransferCell::default() };
@@ -119,16 +124,17 @@ impl World {
         }
     }
 
-    /// Returns the master that gets slots by the next command of an operator, and what it tells its
-    /// replicas before it executes the command. `None` if it tells them nothing.
-    pub(crate) fn told_before(&self, s: &Rest, who: usize) -> Option<(usize, In)> {
+    /// Returns the receiver of the next command of an operator, how the command waits, and what that master
+    /// tells its replicas before it executes the command. `None` if it tells them nothing.
+    pub(crate) fn told_before(&self, s: &Rest, who: usize) -> Option<(usize, Subject, In)> {
         let operator = &s.operators[who];
         let step = self.scripts[who].lines[usize::from(operator.at)].as_ref()?;
         let ScriptStep::Command { at, input, .. } = step else { return None };
         if operator.phase != OperatorPhase::Works {
             return None;
         }
-        Some((*at, In::MasterSlots(self.contents.own_slots.id(self.announcement(s, *at, input)?))))
+        let (subject, told) = self.announcement(s, *at, input)?;
+        Some((*at, subject, In::MasterSlots(self.contents.own_slots.id(told))))
     }
 
     /// Adds a step that only brings an operator to another line.

@@ -157,7 +157,7 @@ impl World {
     }
 
     /// Returns what a master tells its replicas of its slots, if its rules say so. If an operator is
-    /// about to give it slots, these are included. A real master that has stopped all writes does
+    /// about to give it slots or to open some, these are included. A real master that has stopped all writes does
     /// not report a slot that it loses then. Here its replica hears of the loss.
     pub(crate) fn told_of_slots(&self, s: &Rest, master: u8) -> Option<In> {
         let master = usize::from(master);
@@ -165,7 +165,7 @@ impl World {
             return None;
         }
         let mut before_commands = (0..self.shape.operators).filter_map(|who| self.told_before(s, who));
-        let before = before_commands.find(|(at, _)| *at == master).map(|(_, told)| told);
+        let before = before_commands.find(|(at, ..)| *at == master).map(|(.., told)| told);
         Some(before.unwrap_or_else(|| In::MasterSlots(self.contents.own_slots_of(s.nodes[master].state))))
     }
 

@@ -104,7 +104,7 @@ impl World {
     /// it. If no such command waits any more, the master reports its real slots again.
     fn announces(&self, s: &Rest, node: usize, steps: &mut Events<'_>) {
         let announcement = |who| match self.told_before(s, who) {
-            Some((master, In::MasterSlots(report))) if master == node => Some(report),
+            Some((master, _, In::MasterSlots(report))) if master == node => Some(report),
             _ => None,
         };
         let wanted: Vec<u32> = (0..self.shape.operators).filter_map(announcement).collect();

@@ -188,6 +188,7 @@ impl World {
                 Deed::Crashes { node: n(node), power: false, for_good: false }
             }
             Move::SendHeader { .. }
+            | Move::TimeLimit(TimeLimit::Departure { .. })
             | Move::Process { .. }
             | Move::Data { .. }
             | Move::Job(_)

@@ -206,7 +206,7 @@ impl World {
             | Move::OperatorDies { operator, .. }
             | Move::OperatorReturns { operator, .. }
             | Move::OperatorRecovers { operator, .. }
-            | Move::TimeLimit(TimeLimit::SetSlot { operator }) => {
+            | Move::TimeLimit(TimeLimit::SetSlot { operator } | TimeLimit::Departure { operator }) => {
                 return Some(self.lane_of_operator(operator));
             }
             Move::Client { client, .. }

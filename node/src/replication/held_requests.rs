@@ -1,0 +1,248 @@
+//! Requests that wait for a replica while a slot moves: SETSLOT, MIGRATE, and a GETKEYSINSLOT that finds
+//! no key. Each comes here again after each wait, and [`Subject`] says why it waits.
+
+use slotproof_model::Slot;
+use slotproof_model::pace::CRON_MS;
+use slotproof_model::shard::confirmation::{Phase, Subject, Verdict};
+
+use super::held_replies::UNSENT;
+use super::{Link, Replication};
+use crate::engine::{Blocked, Place, Server, Waiting};
+use crate::resp::{Args, OwnedArgs};
+
+/// The error of SETSLOT NODE.
+const SLOT_UNCONFIRMED: &str = "-NOREPLICAS No replica of this node has confirmed the new slots in time";
+/// The error of a [departure](Subject::Departure).
+const MOVE_UNCONFIRMED: &str = "-NOREPLICAS No replica of this node answers, so one may have replaced it";
+
+/// All requests that wait for a replica. Each client has at most one.
+#[derive(Debug, Default)]
+pub(super) struct Requests {
+    held: Vec<HeldRequest>,
+    lag: Option<Lag>,
+    /// Whether a write waits for a MIGRATE.
+    has_held_writes: bool,
+    /// How many reports of slots without an announcement the stream has had.
+    pub(super) reports: u64,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct HeldRequest {
+    client: Place,
+    /// The position in the stream up to which a replica must have it.
+    offset: i64,
+    kind: Kind,
+    until_ms: i64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Kind {
+    /// A SETSLOT, which was announced at this [`Replication::report_stamp`].
+    SetSlot((u64, bool)),
+    /// A MIGRATE. Writes to its slot wait for it until this time, or the replica would never catch up.
+    Migrate(Slot, i64),
+    EmptyList,
+}
+
+/// Replicas that answer on the bus, and have not confirmed an offset. The times are Unix milliseconds.
+#[derive(Clone, Copy, Debug)]
+struct Lag {
+    offset: i64,
+    since_ms: i64,
+    /// The lag is forgotten at this time, unless a request sees it again.
+    until_ms: i64,
+}
+
+/// What happens to a request that may have to wait for a replica.
+pub(crate) enum RequestStep {
+    Runs,
+    Waits,
+    Fails(&'static str),
+}
+
+impl Replication {
+    /// Whether a request waits for a replica.
+    #[inline]
+    pub(crate) fn holds_requests(&self) -> bool {
+        !self.requests.held.is_empty()
+    }
+
+    /// Returns a value that changes when a replica may lack an earlier announcement: a later report
+    /// has replaced it, or the replica has joined after it.
+    fn report_stamp(&self) -> (u64, bool) {
+        (self.requests.reports, self.joined)
+    }
+}
+
+impl Server<'_> {
+    /// Lets a SETSLOT wait that gives slots to this server or opens some, until a replica knows of that.
+    pub(crate) fn set_slot_step(&mut self, client: Place, args: Args<'_>) -> RequestStep {
+        let (earlier, stamp) = (self.take_request(client), self.control.replication.report_stamp());
+        let subject = self.control.cluster.as_ref().and_then(|cluster| cluster.subject_of(args));
+        // A queued SETSLOT can't wait. SETSLOT NODE fails when it runs, if it would have to.
+        let Some(subject) = subject.filter(|_| self.control.clients[client].multi.is_none()) else {
+            return RequestStep::Runs;
+        };
+        let kind = Kind::SetSlot(stamp);
+        let announced = earlier.filter(|it| it.kind == kind).map(|it| it.offset);
+        let until_ms = match self.judge_request(subject, earlier, announced) {
+            Ok(until_ms) => until_ms,
+            Err(step) => {
+                // The next report takes the announcement back.
+                self.control.replication.joined |= matches!(step, RequestStep::Fails(_));
+                return step;
+            }
+        };
+        if announced.is_none() {
+            if self.with_cluster(|cluster, server| cluster.tell_new_slots(server, args)) != Some(true) {
+                return RequestStep::Runs;
+            }
+            self.control.replication.requests.reports = stamp.0;
+            self.control.clients[client].has_told_slots = true;
+        }
+        let offset = announced.unwrap_or_else(|| self.ask_for_end_of_stream());
+        self.hold_request(HeldRequest { client, offset, kind, until_ms })
+    }
+
+    /// Lets a MIGRATE of keys of a slot wait until a replica has their last writes.
+    pub(crate) fn migrate_step(&mut self, client: Place, slot: Slot) -> RequestStep {
+        self.departure_step(client, slot, Kind::Migrate(slot, self.end_of_wait(Subject::SetSlot, 0)))
+    }
+
+    /// Lets a GETKEYSINSLOT that finds no key wait until a replica has none either.
+    pub(crate) fn empty_list_step(&mut self, client: Place, slot: Slot) -> RequestStep {
+        let has_stream = self.control.replication.master().is_some_and(|it| it.link == Link::Connected);
+        match self.control.cluster.as_ref().and_then(|it| it.refusal_of_empty_list(slot, has_stream)) {
+            Some(text) => RequestStep::Fails(text),
+            None => self.departure_step(client, slot, Kind::EmptyList),
+        }
+    }
+
+    fn departure_step(&mut self, client: Place, slot: Slot, kind: Kind) -> RequestStep {
+        let earlier = self.take_request(client);
+        let waits = self.control.cluster.as_ref().is_some_and(|cluster| cluster.confirms_departures(slot));
+        if !waits || self.control.clients[client].multi.is_some() {
+            return RequestStep::Runs;
+        }
+        // An answer that comes after other writes were let in says nothing about these.
+        let is_outdated = |it: &HeldRequest| {
+            matches!(it.kind, Kind::Migrate(_, until_ms) if until_ms <= self.data.now_ms)
+                && self.is_known(it.offset)
+        };
+        let asked = earlier.filter(|it| !is_outdated(it));
+        let until_ms = match self.judge_request(Subject::Departure, earlier, asked.map(|it| it.offset)) {
+            Ok(until_ms) => until_ms,
+            Err(step) => return step,
+        };
+        let request = asked.unwrap_or_else(|| {
+            // A replica that has taken over may have acknowledged all earlier entries.
+            if !self.control.replication.holds_writes {
+                self.control.propagation.add_for_replicas(OwnedArgs::new(["PING"]).args());
+            }
+            HeldRequest { client, offset: self.ask_for_end_of_stream(), kind, until_ms }
+        });
+        self.hold_request(request)
+    }
+
+    /// Returns the time until which a request waits on, or else what happens to it. `offset` is absent if
+    /// the replicas have yet to be asked.
+    fn judge_request(
+        &mut self,
+        subject: Subject,
+        earlier: Option<HeldRequest>,
+        offset: Option<i64>,
+    ) -> Result<i64, RequestStep> {
+        let (phase, until_ms) = match earlier {
+            None => (Phase::Due, self.end_of_wait(subject, 0)),
+            Some(it) if it.until_ms <= self.data.now_ms => (Phase::Overdue, it.until_ms),
+            Some(it) => (Phase::Held, it.until_ms),
+        };
+        let mut verdict = self.verdict(subject, phase, offset.unwrap_or(UNSENT));
+        if verdict == Verdict::Hold && subject == Subject::Departure && self.replicas_lag(offset) {
+            verdict = self.verdict(subject, Phase::Lagging, UNSENT);
+        }
+        match verdict {
+            Verdict::Hold => Ok(until_ms),
+            Verdict::Send => Err(RequestStep::Runs),
+            _ if subject == Subject::Departure => Err(RequestStep::Fails(MOVE_UNCONFIRMED)),
+            _ => Err(RequestStep::Fails(SLOT_UNCONFIRMED)),
+        }
+    }
+
+    /// Returns whether the replicas are [`Phase::Lagging`]. The lag outlasts a request, so a move waits
+    /// only once for a replica that synchronises. No replica has confirmed `offset`.
+    fn replicas_lag(&mut self, offset: Option<i64>) -> bool {
+        let (now_ms, until_ms) = (self.data.now_ms, self.end_of_wait(Subject::SetSlot, 0));
+        let known = self.control.replication.requests.lag.take();
+        let known = known.filter(|it| now_ms < it.until_ms && !self.is_known(it.offset));
+        let Some(lag) = known.or(offset.map(|offset| Lag { offset, since_ms: now_ms, until_ms })) else {
+            return false;
+        };
+        let limit_ms = until_ms - now_ms;
+        let answer =
+            self.with_cluster(|cluster, server| cluster.replicas_answer(server, limit_ms.unsigned_abs()));
+        self.control.replication.requests.lag = (answer == Some(true)).then_some(Lag { until_ms, ..lag });
+        answer == Some(true) && now_ms - lag.since_ms >= limit_ms
+    }
+
+    /// Asks the replicas for their offsets, and returns the one that has all entries until now.
+    fn ask_for_end_of_stream(&mut self) -> i64 {
+        self.hand_over();
+        let offset = self.control.replication_offset();
+        self.control.replication.asks = true;
+        self.hand_over();
+        offset
+    }
+
+    fn hold_request(&mut self, request: HeldRequest) -> RequestStep {
+        // An acknowledgement wakes the client. It looks at the bus by itself.
+        let until_ms = Some(request.until_ms.min(self.data.now_ms.saturating_add_unsigned(CRON_MS)));
+        let why = Waiting::Informed { offset: request.offset };
+        self.control.clients[request.client].blocked = Some(Blocked { why, until_ms });
+        self.control.replication.requests.held.push(request);
+        RequestStep::Waits
+    }
+
+    /// Ends the wait of a client. The writes that it has held try again when its turn is over.
+    fn take_request(&mut self, client: Place) -> Option<HeldRequest> {
+        let requests = &mut self.control.replication.requests;
+        let request = requests.held.extract_if(.., |it| it.client == client).next()?;
+        if std::mem::take(&mut requests.has_held_writes) {
+            self.wake_postponed();
+        }
+        Some(request)
+    }
+
+    /// Forgets that a client has waited, because it has gone, or its request has ended in another way.
+    pub(crate) fn forget_request(&mut self, client: Place) {
+        let request = self.take_request(client);
+        self.control.replication.joined |= request.is_some_and(|it| matches!(it.kind, Kind::SetSlot(_)));
+    }
+
+    /// Lets a write wait if a MIGRATE waits whose slot it `may_use`.
+    pub(crate) fn postpones_write(&mut self, client: Place, may_use: impl Fn(&Self, Slot) -> bool) -> bool {
+        let until_ms = self.control.replication.requests.held.iter().find_map(|it| match it.kind {
+            Kind::Migrate(slot, until_ms) if self.data.now_ms < until_ms && may_use(self, slot) => {
+                Some(until_ms)
+            }
+            _ => None,
+        });
+        if until_ms.is_some() {
+            self.control.replication.requests.has_held_writes = true;
+            self.control.clients[client].blocked = Some(Blocked { why: Waiting::Pause, until_ms });
+        }
+        until_ms.is_some()
+    }
+
+    /// Wakes the clients whose request a replica has confirmed.
+    pub(super) fn wake_informed(&self) {
+        for request in self.control.replication.requests.held.iter().filter(|it| self.is_known(it.offset)) {
+            self.control.clients[request.client].outbox.wake.notify_one();
+        }
+    }
+
+    /// Whether a request may run that relies on the stream up to this offset.
+    pub(crate) fn is_known(&self, offset: i64) -> bool {
+        self.verdict(Subject::SetSlot, Phase::Held, offset) == Verdict::Send
+    }
+}
