@@ -2,6 +2,7 @@
 //! waits for its replica. The nodes start from written tables, and never reach each other on the bus.
 
 use std::io::Write;
+use std::net::Shutdown;
 
 use slotproof_model::wire::encode;
 use slotproof_model::{Epoch, Heartbeat, NodeId, SlotSet, key_slot};
@@ -155,6 +156,7 @@ fn each_step_of_a_source_waits_until_its_replica_has_the_same_keys() {
     // A replica that has acknowledged everything may have taken over since.
     catches_up(&mut client, &mut replica);
     is_held(&mut operator, &format!("CLUSTER GETKEYSINSLOT {slot} 10"), &mut client, &mut replica);
+    operator.stream.shutdown(Shutdown::Write).expect("half of the connection ends");
     assert_eq!(client.run("CLUSTER GETKEYSINSLOT 0 10"), "[]", "this slot is not open");
     assert_eq!(ends(&mut operator, &mut client, &mut replica), "[]");
 }
@@ -176,6 +178,27 @@ fn a_source_that_hears_neither_its_replica_nor_a_majority_refuses_each_step() {
         [client.run("CLUSTER SETSLOT 7 STABLE"), client.run("CLUSTER GETKEYSINSLOT 7 10")],
         ["+OK", "[]"]
     );
+}
+
+/// `nc -N` sends like this. A script could take a missing reply for an empty list.
+#[test]
+#[ignore = "slow"]
+fn a_request_is_answered_although_its_client_has_sent_its_last_byte() {
+    let ([a, b, r], slot, port) = ([1, 2, 3].map(NodeId::from_seed), key_slot(b"k"), free_port());
+    let open = format!(" 0-16383 [{slot}->-{b}]");
+    let (source, _files) = start(&[myself(a, 1, &open), master(b, 2, ""), replica_of(a, r, port, port)]);
+    let sent = |request: &str| {
+        let mut client = source.client();
+        client.send_raw(format!("{request}\r\n").as_bytes());
+        client.stream.shutdown(Shutdown::Write).expect("half of the connection ends");
+        client
+    };
+    // No replica answers, and a client that stays would wait for three node timeouts.
+    let requests = [format!("CLUSTER SETSLOT 8 MIGRATING {b}"), format!("CLUSTER GETKEYSINSLOT {slot} 10")];
+    for mut operator in requests.map(|request| sent(&request)) {
+        assert!(operator.reply().starts_with("-NOREPLICAS "));
+        assert!(operator.is_closed());
+    }
 }
 
 #[test]

@@ -342,11 +342,11 @@ impl Connection {
                     Some(blocked) => matches!(blocked.why, Waiting::Disk { .. }),
                     None => unsent >= OUTPUT_LIMIT && !self.input.is_empty(),
                 };
-                if has_more_replies {
+                if has_more_replies || engine.server().waits_after_last_byte(self.client) {
                     return Poll::Pending;
                 }
                 // It may also be gone, so it must not take an element that it waits for.
-                session.close = Close::AfterReply;
+                engine.control.clients[self.client].close = Close::AfterReply;
                 engine.server().forget(self.client);
                 if unsent == 0 { Poll::Ready(Event::Ended) } else { Poll::Pending }
             }

@@ -219,6 +219,21 @@ impl Server<'_> {
         self.control.replication.joined |= request.is_some_and(|it| matches!(it.kind, Kind::SetSlot(_)));
     }
 
+    /// Returns whether a client that has sent its last byte waits for a replica, or as briefly as for a MIGRATE.
+    /// Its program may have ended, so its request must run soon or fail.
+    pub(crate) fn waits_after_last_byte(&mut self, client: Place) -> bool {
+        let until_ms = self.end_of_wait(Subject::SetSlot, 0);
+        let requests = &mut self.control.replication.requests;
+        if let Some(request) = requests.held.iter_mut().find(|it| it.client == client) {
+            request.until_ms = request.until_ms.min(until_ms);
+            return true;
+        }
+        let blocked = self.control.clients[client].blocked.as_ref();
+        blocked.is_some_and(
+            |it| matches!(it, Blocked { why: Waiting::Pause, until_ms: Some(end) } if *end <= until_ms),
+        )
+    }
+
     /// Lets a write wait if a MIGRATE waits whose slot it `may_use`.
     pub(crate) fn postpones_write(&mut self, client: Place, may_use: impl Fn(&Self, Slot) -> bool) -> bool {
         let until_ms = self.control.replication.requests.held.iter().find_map(|it| match it.kind {
