@@ -125,10 +125,12 @@ impl Successor {
     /// Returns the single crashes: of the master, of the replica, and of the other masters of a world.
     fn crashes(&self, snapshot: &Cluster, cast: &Cast<'_>) -> Vec<Crash> {
         let is_other = |n: &&&Node| n.is_master() && !n.is_down && n.id != self.master;
-        let others: Vec<NodeId> = cast.nodes.iter().filter(is_other).map(|n| n.id).collect();
+        let others = cast.nodes.iter().filter(is_other).map(|n| n.id);
+        let (partners, others): (Vec<_>, Vec<_>) = others.partition(|id| self.partners.contains(id));
         let roles = [
             ("master", snapshot.address(&self.master), vec![self.master]),
             ("replica", snapshot.address(&self.replica), vec![self.replica]),
+            ("partner", "the other master of an open slot", partners),
             ("other", "another master", others),
         ];
         let mut all = Vec::new();
@@ -142,6 +144,8 @@ impl Successor {
             let is_needed = match role {
                 "master" => snapshot.node(&self.replica).is_some_and(|n| n.no_failover),
                 "replica" => self.master_is_down,
+                // The world lacks its replicas.
+                "partner" => true,
                 _ => false,
             };
             if !is_needed {
@@ -273,7 +277,32 @@ impl Part for Successor {
         } else if snapshot.node(&self.replica).is_some_and(|n| n.no_failover) {
             all.push(harmful::UNREPLACED_MASTER);
         }
+        all.extend((!self.partners.is_empty()).then_some(harmful::PARTNER_ENDS));
         all.extend((crashes > 1).then_some("requests of clients together with several crashes"));
         all
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::tests::{ONE_CRASH, cluster};
+    use super::*;
+
+    #[test]
+    fn names_do_not_decide_which_crashes_are_tried_beside_an_open_slot() {
+        let snapshot = cluster(&[(0..9, 1), (9..18, 2), (18..27, 3)], &[0, 1, 2], "hardened");
+        let id = |n: usize| snapshot.nodes[n].id;
+        for (partner, other) in [(1, 2), (2, 1)] {
+            let agreed = Successor::agreed(id(3), id(0));
+            let it = Successor { open: [0].into(), partners: [id(partner)].into(), ..agreed };
+            let way = Way::default();
+            let crashes = it.crashes(&snapshot, &it.cast(&snapshot, 3, &way));
+            let ends = |n: usize| {
+                Vec::from_iter(crashes.iter().filter(|it| it.nodes == [id(n)]).map(|it| it.kind.1))
+            };
+            assert_eq!(ends(partner), [End::Restart, End::Return]);
+            assert_eq!(ends(other), [End::Death, End::Restart, End::Return]);
+            assert!(it.left_out(&snapshot, ONE_CRASH.crashes, &way).contains(&harmful::PARTNER_ENDS));
+        }
     }
 }

@@ -14,6 +14,8 @@ pub(super) const UNREPLACED_MASTER: &str =
     "a permanent failure of the master, whose replica does not replace it by itself";
 pub(super) const NEW_MASTER_ENDS: &str = "a crash of a new master before the former one has connected to \
     it: the shard is down until the former one gets failover --force (H57)";
+pub(super) const PARTNER_ENDS: &str = "a permanent failure of the other master of an open slot, which can \
+    hide or lose the keys that have moved: finish the move first";
 pub(super) const EXPIRED_PAUSE: &str =
     "a pause of the writes that expires while both masters run, which loses writes (H03; --cuts 1 tries it)";
 pub(super) const LATE_CANCEL: &str =
@@ -35,6 +37,7 @@ const ALL: &[&str] = &[
     ONLY_COPY,
     UNREPLACED_MASTER,
     NEW_MASTER_ENDS,
+    PARTNER_ENDS,
     EXPIRED_PAUSE,
     LATE_CANCEL,
     NO_MAJORITY,
