@@ -231,15 +231,15 @@ fn a_client_that_leaves_too_much_of_a_dump_unread_is_closed() {
     let sets: Vec<String> = (0..40_000).map(|i| format!("SET {{tag}}{i} {value}")).collect();
     pipeline(&mut client, &sets);
     let taker = Taker::start(server.port);
-    // All keys are in one slot. So the first write forces the server to write all of them down, as
-    // far as the limit allows.
+    // This write forces the server to write all keys down, as far as the limit allows.
     let before = info(&mut client, "used_memory");
-    client.send_raw(b"DEL {tag}7\r\nMEMORY STATS\r\n");
+    let script = "for i = 0, 39999 do redis.call('SET', '{tag}' .. i, string.rep('y', 1000)) end return 1";
+    client.send_raw(format!("EVAL \"{script}\" 0\r\nMEMORY STATS\r\n").as_bytes());
     assert_eq!(client.reply(), ":1");
     let stats = client.reply();
     let after = stats.split("\"total.allocated\", :").nth(1).and_then(|s| s.split(',').next()?.parse().ok());
     assert!(after.is_some_and(|after: usize| after < before + (5 << 20)), "{before} {stats}");
-    assert_eq!(taker.finish(), None);
+    assert!(taker.finish().is_none());
     assert_eq!(info(&mut client, "client_output_buffer_limit_disconnections"), 1);
 }
 

@@ -465,12 +465,10 @@ impl Keyspace {
         if expiry.is_some() {
             self.expire_for_another(slot, now);
         }
-        self.preserve(slot);
-        if let Some(map) = self.slots.get_mut(slot.index())
-            && let Some(at) = map.find(hash, key)
-        {
+        if let Some(at) = self.slots.get(slot.index()).and_then(|map| map.find(hash, key)) {
+            self.preserve_key(slot, Some(at));
             let expiry = expiry.map_or(NEVER, until);
-            map.set_expiry(hash, at, expiry);
+            self.slots[slot.index()].set_expiry(hash, at, expiry);
             self.count(slot, expiry);
             self.changed(key);
         }
@@ -643,10 +641,9 @@ impl Keyspace {
     fn take_slot(&mut self, slot: Slot) -> SlotMap {
         self.note_lost_streams(Some(slot));
         self.note_stale_slot(slot);
-        self.preserve(slot);
         let Some(map) = self.slots.get_mut(slot.index()) else { return SlotMap::default() };
         let mut taken = std::mem::take(map);
-        self.leave_large_values(slot, &mut taken);
+        self.preserve_slot(slot, &mut taken);
         self.garbage.throw_schedules(self.schedule.take(Some(slot)));
         self.changes += taken.len() as u64;
         self.count(slot, NEVER);
@@ -822,7 +819,7 @@ impl Keyspace {
             Some((other, _)) if other == slot => self.compact(),
             _ => {}
         }
-        self.preserve_value(slot, Some(at));
+        self.preserve_removed(slot, at);
         let map = &mut self.slots[slot.index()];
         let record = map.remove(hash, at, &self.hasher);
         self.schedule.set(slot, record.key(), None);

@@ -1,9 +1,9 @@
 //! Snapshots: all keys of a database as they were at one moment, handed over step by step while
 //! clients continue.
 //!
-//! Nothing is copied at the start. Before a slot changes, the keys in it that were not handed over
-//! yet are handed over. So a snapshot contains exactly the keys of its start. A write pays for the
-//! rest of its own slot only. If that rest is more than the receiver may hold, the snapshot ends.
+//! Nothing is copied at the start. Before a key changes, it is handed over. So a snapshot contains
+//! exactly the keys of its start, and a write pays only for its own keys. If the receiver gets more
+//! than it may hold, the snapshot ends.
 //!
 //! A snapshot survives FLUSHALL and SWAPDB: the deleted keys stay in memory until they are handed
 //! over.
@@ -12,13 +12,13 @@
 //!
 //! - **Hashes, sets and sorted sets**: members are copied before they change (see `rest.rs`).
 //! - **Lists and streams**: the snapshot has a copy that shares its memory with the value.
-//! - **Strings**: before a string changes, the rest of it is handed over at once. A snapshot of
-//!   some slots does this only for the string itself, and others for all strings of its slot.
+//! - **Strings**: before a string changes, the rest of it is copied.
 
 pub(super) mod large;
+mod owed;
 pub(super) mod rest;
 
-use std::collections::VecDeque;
+use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex};
 
 use ahash::RandomState;
@@ -27,8 +27,9 @@ use slotproof_model::{Slot, SlotSet, key_slot};
 use super::containers::record::Record;
 use super::containers::slot_map::SlotMap;
 use super::set_aside::{SetAside, Unevictable};
-use super::{Keyspace, Str, StrRef, Usage, UseNote, Value, ValueRef};
-use large::{LARGE, LargeValue, Outline, PART, ValuePart};
+use super::{Keyspace, Str, Usage, UseNote, Value, ValueRef};
+use large::{LargeValue, Outline, ValuePart};
+use owed::Owed;
 use rest::lock;
 
 /// The receiver of the keys of a snapshot.
@@ -100,36 +101,21 @@ pub(super) struct Snapshot {
     id: u64,
     /// Slots that are not handed over completely.
     pending: SlotSet,
-    /// The slot that is partly handed over.
-    current: Option<Position>,
-    /// Large collections. The first one may be handed over partly.
+    /// Those of them that have changed, or are partly handed over. The others still owe all their keys.
+    touched: HashMap<Slot, Owed, RandomState>,
+    /// Large values. The first one may be handed over partly.
     large: VecDeque<LargeValue>,
     /// When the snapshot began, if it includes the use of keys.
     began: Option<i64>,
-    /// Whether long strings wait like large collections, so that a write to their slot copies none.
-    defers_strings: bool,
     to: Arc<Mutex<dyn SnapshotSink>>,
     unevictable: Unevictable,
 }
 
-/// The position of a snapshot in a slot.
-#[derive(Clone, Copy, Debug)]
-struct Position {
-    slot: Slot,
-    /// The place of the next key.
-    place: usize,
-    /// How many bytes of its string have been handed over.
-    bytes: usize,
-}
-
 impl Snapshot {
-    /// Returns the slot that comes next, or `None` if the first large collection does. Usually these
+    /// Returns the slot that comes next, or `None` if the first large value does. Usually these
     /// come last, because keys that change while one is handed over have to wait in memory.
     fn next_slot(&mut self) -> Option<Slot> {
-        let slot = self.current.map(|current| current.slot).or_else(|| self.pending.iter().next())?;
-        if self.is_within_value() {
-            return self.current.filter(|current| current.bytes > 0).map(|current| current.slot);
-        }
+        let slot = self.pending.iter().next().filter(|_| !self.is_within_value())?;
         if !self.large.is_empty() && lock(&self.to).wants_kept() {
             let kept = |at: &usize| self.large[*at].kept();
             let most = (0..self.large.len()).max_by_key(kept).filter(|at| kept(at) > 0);
@@ -143,62 +129,45 @@ impl Snapshot {
 
     /// Returns whether a large value is handed over partly.
     fn is_within_value(&self) -> bool {
-        self.current.is_some_and(|current| current.bytes > 0)
-            || self.large.front().is_some_and(|large| large.is_begun)
+        self.large.front().is_some_and(|large| large.is_begun)
+    }
+
+    /// Returns the keys that a slot still owes, unless it is handed over completely.
+    fn owed(&mut self, slot: Slot, map: &SlotMap) -> Option<&mut Owed> {
+        self.pending.contains(slot).then(|| self.touched.entry(slot).or_insert_with(|| Owed::all(map.len())))
+    }
+
+    /// Hands over one key. A large value is only set aside.
+    fn hand_over_key(&mut self, record: &mut Record, usage: Usage, to: &mut dyn SnapshotSink) {
+        let used = self.began.map(|began| usage.note(record.used(), began));
+        match LargeValue::new(record, used, &self.to, &self.unevictable) {
+            Some(large) => self.large.push_back(large),
+            None => to.add_key(record.key(), record.value(), record.expires(), used),
+        }
     }
 
     /// Hands over the rest of a slot. With `bounded` it stops when the receiver has enough for now.
-    /// Large collections are only set aside. Returns false if the receiver can take no more at all.
-    fn hand_over(&mut self, slot: Slot, map: &mut SlotMap, usage: Usage, bounded: bool) -> bool {
-        let mut to = lock(&self.to);
-        let start = Position { slot, place: 0, bytes: 0 };
-        let mut at = self.current.filter(|current| current.slot == slot).unwrap_or(start);
-        loop {
-            map.prefetch_from(at.place);
-            let Some(record) = map.record_mut(at.place as u32) else { break };
-            if to.is_cut() {
-                return false;
-            }
+    fn hand_over(&mut self, slot: Slot, map: &mut SlotMap, usage: Usage, bounded: bool) {
+        let mut owed = self.touched.remove(&slot).unwrap_or_else(|| Owed::all(map.len()));
+        let receiver = Arc::clone(&self.to);
+        let mut to = lock(&receiver);
+        while let Some(at) = owed.take_first().filter(|_| !to.is_cut()) {
+            map.prefetch_from(at as usize);
+            map.record_mut(at).into_iter().for_each(|record| self.hand_over_key(record, usage, &mut *to));
             if bounded && to.is_full() {
-                self.current = Some(at);
-                return true;
+                self.touched.insert(slot, owed);
+                return;
             }
-            let used = self.began.map(|began| usage.note(record.used(), began));
-            let long = match record.value() {
-                ValueRef::Str(StrRef::Fixed(text) | StrRef::Grown(text))
-                    if at.bytes > 0 || bounded && text.len() > LARGE && !self.defers_strings =>
-                {
-                    Some(text)
-                }
-                _ => None,
-            };
-            if let Some(text) = long {
-                if at.bytes == 0 {
-                    to.start_value(record.key(), Outline::Str(text.len()), record.expires(), used);
-                }
-                let end = text.len().min(at.bytes + PART);
-                to.add_part(ValuePart::Bytes(&text[at.bytes..end]));
-                at.bytes = end;
-                if end < text.len() {
-                    continue;
-                }
-                to.end_value();
-                at.bytes = 0;
-            } else if let Some(large) = LargeValue::new(record, used, &self.to, &self.unevictable)
-                .or_else(|| self.defers_strings.then(|| LargeValue::string(record, &self.unevictable))?)
-            {
-                self.large.push_back(large);
-            } else {
-                to.add_key(record.key(), record.value(), record.expires(), used);
-            }
-            at.place += 1;
         }
-        self.current = self.current.filter(|current| current.slot != slot);
         self.pending.remove(slot);
-        true
     }
 
-    /// Hands over some parts of the first large collection. Returns false if that is impossible.
+    /// Copies the long strings that wait, and are about to change. `text_of` returns such a string of a key.
+    fn keep_strings<'t>(&mut self, text_of: impl Fn(&[u8]) -> Option<&'t [u8]>) {
+        self.large.iter_mut().for_each(|large| large.keep_string(&text_of, &self.to));
+    }
+
+    /// Hands over some parts of the first large value. Returns false if that is impossible.
     fn hand_over_large(&mut self, keys: &Keys<'_>) -> bool {
         let Some(large) = self.large.front_mut() else { return true };
         let has_more = large.hand_over(|key| keys.find(key), &mut *lock(&self.to));
@@ -246,12 +215,10 @@ fn go_on(snapshots: &mut [Snapshot], keys: &mut Keys<'_>, id: u64) -> Option<Pro
         if lock(&snapshot.to).is_full() {
             return Some(Progress::More);
         }
-        let goes_on = match slot {
+        match slot {
             Some(slot) => snapshot.hand_over(slot, &mut keys.slots[slot.index()], keys.usage, true),
-            None => snapshot.hand_over_large(keys),
-        };
-        if !goes_on {
-            return Some(Progress::Lost);
+            None if snapshot.hand_over_large(keys) => {}
+            None => return Some(Progress::Lost),
         }
     }
 }
@@ -268,13 +235,13 @@ impl Keyspace {
     pub(crate) fn start_snapshot_of(&mut self, slots: &SlotSet, id: u64, to: Arc<Mutex<dyn SnapshotSink>>) {
         let both = slots.words().iter().zip(self.occupied.words()).map(|(a, b)| a & b);
         let (pending, snapshot) = (SlotSet::from_words(both.collect()), self.new_snapshot(id, to));
-        self.snapshots.push(Snapshot { pending, defers_strings: true, ..snapshot });
+        self.snapshots.push(Snapshot { pending, ..snapshot });
     }
 
     fn new_snapshot(&self, id: u64, to: Arc<Mutex<dyn SnapshotSink>>) -> Snapshot {
         let (pending, large) = (self.occupied.clone(), VecDeque::new());
         let unevictable = self.garbage.unevictable.clone();
-        Snapshot { id, pending, current: None, large, began: None, defers_strings: false, to, unevictable }
+        Snapshot { id, pending, touched: HashMap::default(), large, began: None, to, unevictable }
     }
 
     /// Hands over more keys, until the receiver has enough for now.
@@ -329,32 +296,55 @@ impl Keyspace {
         }
     }
 
-    /// Hands over the rest of a slot to all snapshots before the slot changes. Without snapshots
-    /// this takes one comparison.
-    pub(super) fn preserve(&mut self, slot: Slot) {
-        for snapshot in self.snapshots.iter_mut().filter(|snapshot| snapshot.pending.contains(slot)) {
-            snapshot.hand_over(slot, &mut self.slots[slot.index()], self.usage, false);
+    /// Hands over the key at a place to all snapshots, before its expiry changes. Without a place, a key
+    /// is about to be added.
+    pub(super) fn preserve_key(&mut self, slot: Slot, at: Option<u32>) {
+        for snapshot in &mut self.snapshots {
+            let Some(map) = self.slots.get_mut(slot.index()) else { return };
+            if let Some(owed) = snapshot.owed(slot, map)
+                && let Some(record) = at.filter(|at| owed.take(*at)).and_then(|at| map.record_mut(at))
+            {
+                let receiver = Arc::clone(&snapshot.to);
+                snapshot.hand_over_key(record, self.usage, &mut *lock(&receiver));
+            }
         }
     }
 
-    /// Does what [`Self::preserve`] does, before the value at a place of the slot changes.
+    /// Does what [`Self::preserve_key`] does, before the value changes. Without snapshots this takes one
+    /// comparison.
     #[inline]
     pub(super) fn preserve_value(&mut self, slot: Slot, at: Option<u32>) {
         if self.snapshots.is_empty() {
             return;
         }
-        self.preserve(slot);
+        self.preserve_key(slot, at);
         if let Some(record) = at.and_then(|at| self.slots[slot.index()].record(at))
             && let Some(text) = large::long_string(record.value())
         {
-            for Snapshot { large, to, .. } in self.snapshots.iter_mut().filter(|it| it.defers_strings) {
-                large.iter_mut().for_each(|large| large.keep_string(record.key(), text, &mut *lock(to)));
-            }
+            let text_of = |key: &[u8]| (key == record.key()).then_some(text);
+            self.snapshots.iter_mut().for_each(|snapshot| snapshot.keep_strings(text_of));
         }
     }
 
-    /// Leaves the large collections of a deleted slot to the snapshots that need them.
-    pub(super) fn leave_large_values(&self, slot: Slot, map: &mut SlotMap) {
+    /// Does what [`Self::preserve_value`] does, before the key is removed and others take new places.
+    #[inline]
+    pub(super) fn preserve_removed(&mut self, slot: Slot, at: u32) {
+        self.preserve_value(slot, Some(at));
+        for owed in self.snapshots.iter_mut().filter_map(|snapshot| snapshot.touched.get_mut(&slot)) {
+            self.slots[slot.index()].moves_at_removal(at, |from, to| owed.moved(from, to));
+        }
+    }
+
+    /// Hands over the rest of a deleted slot, and leaves its large values to the snapshots that need them.
+    pub(super) fn preserve_slot(&mut self, slot: Slot, map: &mut SlotMap) {
+        for snapshot in &mut self.snapshots {
+            if snapshot.pending.contains(slot) {
+                snapshot.hand_over(slot, map, self.usage, false);
+            }
+            snapshot.keep_strings(|key| {
+                large::long_string(map.record(map.find(self.hasher.hash_one(key), key)?)?.value())
+            });
+        }
         let large = self.snapshots.iter().flat_map(|snapshot| &snapshot.large);
         for key in large.filter_map(LargeValue::place).filter(|key| key_slot(key) == slot) {
             if let Some(at) = map.find(self.hasher.hash_one(&*key), &key)

@@ -111,8 +111,8 @@ fn the_copies_of_a_snapshot_evict_no_keys() {
             true => server.start_dump_as_requests(),
             false => server.start_dump(&[], Arc::default()),
         };
-        write_keys(&mut server, client, 4000..4100);
-        assert!(dump.copied() > 4_000_000, "the first write has copied the slot");
+        write_keys(&mut server, client, 0..4100);
+        assert!(dump.copied() > 4_000_000, "each write has copied its key");
         let left = server.keyspace().len();
         assert!((3950..=4010).contains(&left), "{left} keys: only new ones take the place of old ones");
         while matches!(server.go_on_with_dump(&mut dump), DumpStep::More(_)) {

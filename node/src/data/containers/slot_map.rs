@@ -193,6 +193,15 @@ impl SlotMap {
         }
     }
 
+    /// Visits the old and the new place of each record that [`SlotMap::remove`] would move.
+    pub(crate) fn moves_at_removal(&self, at: u32, mut visit: impl FnMut(u32, u32)) {
+        let last = self.len() as u32 - 1;
+        match self.many {
+            Some(_) => visit(last, at),
+            None => (at..last).for_each(|to| visit(to + 1, to)),
+        }
+    }
+
     /// Removes the record at a place below [`SlotMap::len`].
     pub(crate) fn remove(&mut self, hash: u64, at: u32, hasher: &RandomState) -> Record {
         let place = at as usize;

@@ -1,4 +1,4 @@
-//! Large collections, which a snapshot hands over in parts. Clients may change them between two
+//! Large values, which a snapshot hands over in parts. Clients may change them between two
 //! parts, and the snapshot still gets them as they were.
 
 use std::sync::{Arc, Mutex};
@@ -116,12 +116,12 @@ pub(crate) fn long_string(value: ValueRef<'_>) -> Option<&[u8]> {
     }
 }
 
-/// Returns whether a value is a large collection.
+/// Returns whether a value is handed over in parts.
 fn is_large(value: ValueRef<'_>) -> bool {
     /// This number of members can be handed over at once.
     const MEMBERS: usize = 1000;
     let is_table = match value {
-        ValueRef::Str(_) => false,
+        ValueRef::Str(_) => return long_string(value).is_some(),
         ValueRef::List(list) => return list.bytes() > LARGE,
         ValueRef::Stream(stream) => return stream.is_larger_than(LARGE),
         ValueRef::Set(set) => set.is_table(),
@@ -132,7 +132,7 @@ fn is_large(value: ValueRef<'_>) -> bool {
     is_table && (len > MEMBERS || members(value, len).map(ValuePart::size).sum::<usize>() > LARGE)
 }
 
-/// A large collection on its way to the receiver of a snapshot.
+/// A large value on its way to the receiver of a snapshot.
 #[derive(Debug)]
 pub(crate) struct LargeValue {
     key: Box<[u8]>,
@@ -162,7 +162,7 @@ enum Source {
 }
 
 impl LargeValue {
-    /// Begins with the value of a key, as it is now. Returns `None` if it is not a large collection.
+    /// Begins with the value of a key, as it is now. Returns `None` if it is not large.
     pub(crate) fn new(
         record: &mut Record,
         used: Option<UseNote>,
@@ -174,10 +174,13 @@ impl LargeValue {
         }
         let (key, expiry): (Box<[u8]>, _) = (record.key().into(), record.expires());
         let (outline, field_expiry) = (Outline::of(record.value()), next_expiry(record.value()));
-        let (shared, source) = match record.value_mut() {
-            Value::List(list) => (list.bytes(), Source::List(list.share())),
-            Value::Stream(stream) => (stream.shared(), Source::Stream(Box::new(stream.parts()))),
-            value => (0, Source::Members(Rest::new(value.rests()?, &key, outline, to))),
+        let (shared, source) = match outline {
+            Outline::Str(left) => (0, Source::Text { left, copy: None }),
+            _ => match record.value_mut() {
+                Value::List(list) => (list.bytes(), Source::List(list.share())),
+                Value::Stream(stream) => (stream.shared(), Source::Stream(Box::new(stream.parts()))),
+                value => (0, Source::Members(Rest::new(value.rests()?, &key, outline, to))),
+            },
         };
         Some(Self {
             key,
@@ -191,26 +194,16 @@ impl LargeValue {
         })
     }
 
-    /// Begins with the value of a key, as it is now. Returns `None` if it is not a long string.
-    pub(crate) fn string(record: &Record, unevictable: &Unevictable) -> Option<Self> {
-        let left = long_string(record.value())?.len();
-        Some(Self {
-            key: record.key().into(),
-            outline: Outline::Str(left),
-            expiry: record.expires(),
-            field_expiry: None,
-            used: None,
-            source: Source::Text { left, copy: None },
-            _shared: unevictable.set_aside(0),
-            is_begun: false,
-        })
-    }
-
-    /// Copies the rest of this value if it is the string of `key`, which is about to change.
-    pub(crate) fn keep_string(&mut self, key: &[u8], text: &[u8], to: &mut dyn SnapshotSink) {
+    /// Copies the rest of this value if it is a string that is about to change, which `text_of` returns.
+    pub(crate) fn keep_string<'t>(
+        &mut self,
+        text_of: impl Fn(&[u8]) -> Option<&'t [u8]>,
+        to: &Mutex<dyn SnapshotSink>,
+    ) {
         if let Source::Text { left, copy: copy @ None } = &mut self.source
-            && *self.key == *key
+            && let Some(text) = text_of(&self.key)
         {
+            let mut to = lock(to);
             to.note_kept(*left as isize);
             let rest = text.len().checked_sub(*left).filter(|_| !to.is_cut());
             *copy = Some(rest.map_or(Vec::new(), |from| text[from..].to_vec()));

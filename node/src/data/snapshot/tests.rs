@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::super::{
     EncodingLimits, End, Expiry, Group, Hash, Keep, List, Set, Stream, StreamBuilder, StreamId, Typed, Zset,
 };
+use super::large::LARGE;
 use super::*;
 use crate::resp::OwnedArgs;
 
@@ -112,12 +113,14 @@ fn all(keys: &Keyspace) -> BTreeMap<Vec<u8>, (Value, Option<i64>)> {
 }
 
 crate::seeded::quickcheck! {
-    /// A snapshot contains the keys of its start, whatever changes meanwhile, in slots with one
-    /// and with many keys.
+    /// A snapshot contains the keys of its start, whatever changes meanwhile, in slots with one,
+    /// with few and with many keys.
     fn a_snapshot_has_the_keys_of_its_start(changes: Vec<(u8, u8, u8)>, steps: u8) -> bool {
-        let name = |n: u8| if n < 128 { format!("{{tag}}{n}") } else { n.to_string() }.into_bytes();
+        // These two slots come first, so keys change while they are partly handed over.
+        let tags = ["{3560}", "{22179}", ""];
+        let name = |n: u8| format!("{}{n}", tags[usize::from(n >= 150) + usize::from(n >= 225)]).into_bytes();
         let mut keys = Keyspace::new();
-        for n in 0..=250 {
+        for n in (0..=250).filter(|n| n % 10 != 0) {
             let expiry = if n % 3 == 0 { Expiry::At(i64::from(n)) } else { Expiry::Never };
             keys.set(&name(n), Value::string(&[n]), expiry, 0);
         }
@@ -132,7 +135,8 @@ crate::seeded::quickcheck! {
                 2 => drop(keys.remove(&key, now)),
                 3 => keys.set_expiry(&key, Some(500), now),
                 4 => drop(keys.expire_cycle(now, 3)),
-                5 => drop(keys.drop_slot(key_slot(&key))),
+                5 if value < 40 => drop(keys.drop_slot(key_slot(&key))),
+                5 => drop(keys.rename(&key, &name(value), Expiry::Never, now)),
                 6 => drop(keys.get_mut(&key, now).map(|v| *v = Value::string(b"other"))),
                 _ => drop(keys.use_or_expire(&key, now)),
             }
@@ -267,6 +271,42 @@ crate::seeded::quickcheck! {
 }
 
 #[test]
+fn a_write_hands_over_only_its_own_key() {
+    for count in [2, 64, 88, 89, 5000] {
+        let (mut keys, name) = (Keyspace::new(), |n: usize| format!("{{tag}}{n}").into_bytes());
+        (0..count).for_each(|n| keys.set_string(&name(n), b"old", Expiry::Never, 0));
+        let (before, taken) = (all(&keys), Arc::new(Mutex::new(Taken::default())));
+        keys.start_snapshot(1, taken.clone(), Some(0));
+        let handed = || Vec::from_iter(lock(&taken).keys.keys().cloned());
+        keys.set_string(&name(count), b"new", Expiry::Never, 0);
+        assert!(handed().is_empty());
+        keys.set_expiry(&name(0), Some(9), 0);
+        keys.delete(&name(0), 0, false);
+        assert_eq!(handed(), [name(0)]);
+        // The removal has given this key another place.
+        keys.set_string(&name(count - 1), b"new", Expiry::Never, 0);
+        keys.delete(&name(count), 0, false);
+        assert_eq!(handed(), [name(0), name(count - 1)]);
+        lock(&taken).room = usize::MAX;
+        assert_eq!(keys.go_on_with_snapshot(1), Progress::Done);
+        assert_eq!(lock(&taken).keys, before);
+    }
+}
+
+#[test]
+fn an_owed_key_may_move_to_a_place_that_the_snapshot_has_passed() {
+    let (mut keys, name) = (Keyspace::new(), |n: usize| format!("{{tag}}{n}").into_bytes());
+    (0..300).for_each(|n| keys.set_string(&name(n), b"old", Expiry::Never, 0));
+    let (before, taken) = (all(&keys), Arc::new(Mutex::new(Taken { room: 200, ..Taken::default() })));
+    keys.start_snapshot(1, taken.clone(), Some(0));
+    assert_eq!(keys.go_on_with_snapshot(1), Progress::More);
+    (0..50).for_each(|n| assert!(keys.delete(&name(n), 0, false)));
+    assert_eq!(std::mem::replace(&mut lock(&taken).room, usize::MAX), 0);
+    assert_eq!(keys.go_on_with_snapshot(1), Progress::Done);
+    assert_eq!(lock(&taken).keys, before);
+}
+
+#[test]
 fn a_snapshot_ends_if_its_receiver_gets_too_much() {
     let mut keys = Keyspace::new();
     (0..100u8).for_each(|n| {
@@ -278,7 +318,7 @@ fn a_snapshot_ends_if_its_receiver_gets_too_much() {
     keys.start_snapshot(2, many.clone(), Some(0));
     keys.set(b"other", Value::string(b""), Expiry::Never, 0);
     assert_eq!((few.lock().expect("no panic").keys.len(), many.lock().expect("no panic").keys.len()), (0, 0));
-    keys.set(b"{tag}0", Value::string(b""), Expiry::Never, 0);
+    keys.drop_slot(key_slot(b"tag"));
     assert_eq!(
         (few.lock().expect("no panic").keys.len(), many.lock().expect("no panic").keys.len()),
         (11, 100)
