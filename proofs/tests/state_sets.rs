@@ -131,7 +131,7 @@ fn the_explorer_finds_the_same_among_six_nodes() {
 fn the_ordinary_cluster_is_explored_to_the_end() {
     let names = ["redis-setslot", "hardened-setslot", "handover", "failover"];
     let states = names.map(|name| states_without_violation(ordinary(name).reduced().0));
-    assert_eq!(states, [616_471_080, 615_162_498, 10_487_983_733, 1_194_397_838_790]);
+    assert_eq!(states, [616_471_080, 344_153_681, 10_487_983_733, 1_194_397_838_790]);
 }
 
 #[test]

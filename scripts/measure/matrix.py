@@ -23,6 +23,8 @@ VICTIMS = [NODES, ["A"], ["B"]]
 # A search that has not ended in this time gives way to a sample of this number of schedules.
 MAX_TIME = "2m"
 SCHEDULES = 4
+# With that number, these samples do not end in 20 minutes.
+FEWER_SCHEDULES = {"setslot-slotproof-restart": 1, "setslot-slotproof-partition": 1}
 
 
 @dataclass(frozen=True)
@@ -49,6 +51,10 @@ class Case:
     @property
     def name(self) -> str:
         return f"{self.method}-{self.server.title.split()[0]}-{self.fault}".lower()
+
+    @property
+    def schedules(self) -> int:
+        return FEWER_SCHEDULES.get(self.name, SCHEDULES)
 
     def write_world(self, victims: list[str], schedules: int = 0) -> Path:
         text = (FOLDER.parent / f"{METHODS[self.method]}.toml").read_text()
@@ -91,10 +97,10 @@ def judge(programs: Programs, case: Case) -> Cell:
         world = case.write_world(victims)
         output = check(programs, world, "--max-time", MAX_TIME)
         if victims == NODES and "\n  not judged: " in output:
-            output = check(programs, case.write_world(victims, SCHEDULES))
+            output = check(programs, case.write_world(victims, case.schedules))
         complaint = re.search(r"\(S6m\) is violated: (.*)", output)
         if not complaint and victims == NODES:
-            return holds(world, output)
+            return holds(world, output, case.schedules)
         if complaint:
             file = world.with_suffix(".txt")
             file.write_text(output[output.rindex("\n", 0, complaint.start()) + 1 :])
@@ -109,10 +115,11 @@ def check(programs: Programs, world: Path, *options: str) -> str:
     return run(programs.tool, "check", world, "--first", *options, statuses=(0, 1, 3)).output
 
 
-def holds(world: Path, output: str) -> Cell:
+def holds(world: Path, output: str, schedules: int) -> Cell:
     verdict = re.search(r"(\d+) states, .*?, (explored to the end|sampled) .*: as expected$", output, re.MULTILINE)
     if not verdict:
         raise Failed(f"{world.name} has neither a counterexample nor a finished search")
     if verdict[2] == "sampled":
-        return Cell("holds in a sample", f"{SCHEDULES} schedules, {int(verdict[1]):,} states", world)
+        count = "one schedule" if schedules == 1 else f"{schedules} schedules"
+        return Cell("holds in a sample", f"{count}, {int(verdict[1]):,} states", world)
     return Cell("holds", f"all {int(verdict[1]):,} states", world)
