@@ -81,8 +81,8 @@ fn tables_of_situations() {
 }
 
 #[test]
-fn nodes_keep_their_promises_for_other_inputs_during_a_handover() {
-    for name in ["handover-clients", "handover-setslot"] {
+fn nodes_keep_their_promises_for_other_inputs_during_a_move() {
+    for name in ["handover-clients", "handover-setslot", "hardened-demoted-source"] {
         assert_eq!(explore(mutants::probed(built_in(name).with_promises())).violated(), [""; 0], "{name}");
     }
 }

@@ -527,7 +527,7 @@ ledger! {
         gossip_3_ring: ("gossip-3-ring", 0, 7_652_663, 36, "") => "long: 160 s",
         gossip_3_restart: ("gossip-3-restart", 0, 6_494_540, 40, "L2 11") => "long: 130 s",
         migration_crash_2_slots_client: ("migration-crash-2-slots-client", 0, 14_360_361, 38, "S6 12, S7 9, S8 10") => "long: 110 s",
-        migration_power_2_slots_client: ("migration-power-2-slots-client", 0, 36_383_714, 42, "L1 19, L2 19, S10 10, S6 12, S7 9, S8 11, S9 8") => "long: 290 s",
+        migration_power_2_slots_client: ("migration-power-2-slots-client", 0, 35_871_722, 42, "L1 19, L2 19, S10 10, S6 12, S7 9, S8 11, S9 8") => "long: 290 s",
         failover_second_promotion: ("failover-second-promotion", 0, 4_313_211, 38, "L2 16, S11 16") => "long: 90 s",
         hardened_second_promotion: ("hardened-second-promotion", 0, 10_414_398, 39, "") => "long: 200 s",
         failover_there_and_back_deaths: ("failover-there-and-back-deaths", 0, 5_132_826, 51, "L2 26, S3 22, S9 22") => "long: 100 s",

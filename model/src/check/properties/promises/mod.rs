@@ -110,7 +110,11 @@ pub(crate) const OF_STEPS: [Promise; 17] = [
         clauses: &[manual_failover::command, manual_failover::at_master, manual_failover::at_replica],
     },
     Promise { code: "S40", scope: Scope::WithoutJobs, clauses: &[setslot::refusals, setslot::results] },
-    Promise { code: "S41", scope: Scope::All, clauses: &[open_slots::changes, open_slots::foreign_keys] },
+    Promise {
+        code: "S41",
+        scope: Scope::All,
+        clauses: &[open_slots::changes, open_slots::doubts, open_slots::foreign_keys],
+    },
     Promise { code: "S42", scope: Scope::WithoutJobs, clauses: &[commands::refusals, commands::results] },
 ];
 

@@ -47,6 +47,12 @@ pub(super) fn changes(s: &Observed<'_>) -> Kept {
     slots(s.old).try_for_each(|slot| migration(s, slot).and(import(s, slot)))
 }
 
+/// A replaced source doubts that a slot is empty, but only until it knows better.
+pub(super) fn doubts(s: &Observed<'_>) -> Kept {
+    let knows = s.new.is_master() || matches!(s.input, Input::MasterSlots(_)) && s.claim().is_some();
+    need(!knows || s.new.left_open.is_empty(), "does not say that a slot is empty although it knows that")
+}
+
 fn follows_report(s: &Observed<'_>, told: &OwnSlots) -> Kept {
     let is_read = s.is_from_master || s.claim().is_some();
     let all = [
