@@ -1,5 +1,6 @@
 //! Tests that a server gives back the memory that it no longer needs.
 
+use crate::support::folder::Folder;
 use crate::support::{TestServer, info, wait_for};
 
 #[test]
@@ -19,6 +20,22 @@ fn memory_returns_to_the_system_after_scattered_deletions_and_a_flush() {
         wait_for("the system has the memory", || {
             info(&mut client, "used_memory_rss") < resident - used * 3 / 5
         });
+    }
+}
+
+/// A master that frees millions of keys itself is silent for so long that its replica takes over.
+#[test]
+fn another_thread_frees_flushed_keys_and_the_reply_waits_for_it() {
+    let folder = Folder::empty();
+    let server = folder.start("--enable-debug-command yes");
+    let mut client = server.client();
+    for (save, flush) in [("", "FLUSHALL"), ("", "FLUSHDB"), ("", "FLUSHALL SYNC"), ("3600 1", "FLUSHALL")] {
+        assert_eq!(client.run_args(&[b"CONFIG", b"SET", b"save", save.as_bytes()]), "+OK");
+        assert_eq!([client.run("CONFIG RESETSTAT"), client.run("DEBUG POPULATE 20000 k 500")], ["+OK"; 2]);
+        let used = info(&mut client, "used_memory");
+        assert_eq!(client.run(flush), "+OK");
+        assert_eq!(info(&mut client, "lazyfreed_objects"), 20_000, "{flush}");
+        assert!(info(&mut client, "used_memory") < used - 20_000 * 500, "{flush}");
     }
 }
 

@@ -63,26 +63,46 @@ fn dbsize(call: &mut Call<'_>) {
     call.reply.len(call.data.db().visible_len());
 }
 
-/// Reads the option of FLUSHALL and FLUSHDB. Returns whether another thread frees the memory.
-/// Writes an error if the option is wrong.
-fn flush_option(call: &mut Call<'_>) -> Option<bool> {
+/// Who frees the memory of FLUSHALL or FLUSHDB.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Freeing {
+    /// The command itself.
+    AtOnce,
+    /// Another thread, and only this client waits for it.
+    Awaited,
+    /// Another thread.
+    Later,
+}
+
+/// Reads the option of FLUSHALL and FLUSHDB. Writes an error if it is wrong.
+fn flush_option(call: &mut Call<'_>) -> Option<Freeing> {
+    /// Freeing this number of bytes takes some milliseconds.
+    const LITTLE: usize = 4 << 20;
     let args = call.args;
-    match args.len() {
-        1 => Some(call.control.limits.lazy_flush),
-        2 if args.is(1, "async") => Some(true),
-        2 if args.is(1, "sync") => Some(false),
+    let is_lazy = match args.len() {
+        1 => call.control.limits.lazy_flush,
+        2 if args.is(1, "async") => true,
+        2 if args.is(1, "sync") => false,
         _ => {
             call.reply.error(text::SYNTAX);
-            None
+            return None;
         }
-    }
+    };
+    Some(match call.session() {
+        _ if is_lazy => Freeing::Later,
+        _ if call.control.used_memory() <= LITTLE => Freeing::AtOnce,
+        // A replica must not be silent either, and nobody waits for it.
+        session if session.repeats => Freeing::Later,
+        session if session.in_exec => Freeing::AtOnce,
+        _ => Freeing::Awaited,
+    })
 }
 
 /// Deletes all keys. If save points are configured, the reply waits until the empty data set is on
 /// disk.
 fn flushall(call: &mut Call<'_>) {
-    let Some(lazy) = flush_option(call) else { return };
-    call.data.dbs.iter_mut().for_each(|db| db.clear(lazy));
+    let Some(freeing) = flush_option(call) else { return };
+    call.data.dbs.iter_mut().for_each(|db| db.clear(freeing != Freeing::AtOnce));
     call.control.moves.was_flushed = !call.session().repeats;
     // As in Redis, replicas get this command even if there were no keys.
     call.propagate_instead(call.args.iter());
@@ -90,17 +110,25 @@ fn flushall(call: &mut Call<'_>) {
     let client = Some(session.id).filter(|_| !session.in_exec && !session.repeats);
     if call.server().save_after_flush(client) {
         let why = Waiting::Disk { ignores_errors: true };
+        call.session_mut().awaits_freeing = freeing == Freeing::Awaited;
         call.session_mut().blocked = Some(Blocked { why, until_ms: None });
     } else {
-        call.reply.ok();
+        answer_flush(call, freeing);
     }
 }
 
 fn flushdb(call: &mut Call<'_>) {
-    if let Some(lazy) = flush_option(call) {
-        call.data.db().clear(lazy);
+    if let Some(freeing) = flush_option(call) {
+        call.data.db().clear(freeing != Freeing::AtOnce);
         call.control.moves.was_flushed = !call.session().repeats;
         call.propagate_instead(call.args.iter());
+        answer_flush(call, freeing);
+    }
+}
+
+fn answer_flush(call: &mut Call<'_>, freeing: Freeing) {
+    let client = call.client;
+    if freeing != Freeing::Awaited || !call.server().waits_until_freed(client) {
         call.reply.ok();
     }
 }

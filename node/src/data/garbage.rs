@@ -10,6 +10,8 @@ use std::sync::atomic::{
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use tokio::sync::oneshot;
+
 use super::containers::slot_map::SlotMap;
 use super::field_expiry::SlotSchedule;
 use super::set_aside::{SetAside, Unevictable};
@@ -34,6 +36,8 @@ enum Trash {
     Value(Value),
     Slots(Vec<SlotMap>),
     Schedules(Vec<SlotSchedule>),
+    /// Its receiver learns that all earlier trash is freed.
+    Mark(oneshot::Sender<()>),
 }
 
 /// What the thread frees, the number of its objects, and its memory if a snapshot has kept it.
@@ -126,6 +130,13 @@ impl Garbage {
         }
     }
 
+    /// Returns a future that ends when the thread has freed all that it has got until now.
+    pub(crate) fn caught_up(&self) -> impl Future + use<> {
+        let (sender, receiver) = oneshot::channel();
+        self.hand_over(Trash::Mark(sender), 0, None);
+        receiver
+    }
+
     fn hand_over(&self, trash: Trash, objects: usize, aside: Option<SetAside>) {
         let mut thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner);
         if thread.is_none() {
@@ -163,6 +174,7 @@ fn free(receiver: &Receiver<Order>, done: &Done) {
         match trash {
             Trash::Value(value) => drop(value),
             Trash::Schedules(schedules) => drop(schedules),
+            Trash::Mark(sender) => drop(sender),
             // Reports the memory after each slot, so that it can be used early.
             Trash::Slots(slots) => slots.into_iter().for_each(|slot| {
                 drop(slot);

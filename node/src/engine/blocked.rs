@@ -63,7 +63,7 @@ pub enum Waiting {
         /// How many replicas are to acknowledge it.
         wanted: i64,
     },
-    /// The end of a save, or of a load.
+    /// The end of a save, of a load, or of the freeing of flushed keys.
     Disk {
         /// Whether the reply is OK even if that fails.
         ignores_errors: bool,
@@ -390,12 +390,16 @@ impl Server<'_> {
     /// reply OK or this error.
     pub(crate) fn answer_waiting(&mut self, id: u64, result: Result<(), &str>) {
         let Some(client) = self.control.clients.find(id) else { return };
-        let session = &mut self.control.clients[client];
-        let ignores_errors = match &session.blocked {
+        let ignores_errors = match &self.control.clients[client].blocked {
             Some(Blocked { why: Waiting::Disk { ignores_errors }, .. }) => *ignores_errors,
             Some(Blocked { why: Waiting::Shutdown, .. }) => false,
             _ => return,
         };
+        if std::mem::take(&mut self.control.clients[client].awaits_freeing) && self.waits_until_freed(client)
+        {
+            return;
+        }
+        let session = &mut self.control.clients[client];
         session.blocked = None;
         let mut reply = session.outbox.lend();
         let mark = reply.mark();
@@ -407,6 +411,22 @@ impl Server<'_> {
             self.control.stats.failed(code);
         }
         self.give_reply(client, reply, mark);
+    }
+
+    /// Lets a client wait for its OK until another thread has freed what is deleted now. Returns false
+    /// if there is nothing to wait for.
+    pub(crate) fn waits_until_freed(&mut self, client: Place) -> bool {
+        let Some(shared) = self.control.this.upgrade().filter(|_| self.control.garbage.pending() > 0) else {
+            return false;
+        };
+        let (freed, session) = (self.control.garbage.caught_up(), &mut self.control.clients[client]);
+        session.blocked = Some(Blocked { why: Waiting::Disk { ignores_errors: false }, until_ms: None });
+        let id = session.id;
+        tokio::task::spawn_local(async move {
+            freed.await;
+            shared.borrow_mut().server().answer_waiting(id, Ok(()));
+        });
+        true
     }
 
     /// Ends the wait of a client if its time is over, or if what it waits for has ended. Returns

@@ -210,6 +210,8 @@ pub struct Session {
     pub is_sent_on: bool,
     /// Whether the replicas were told of slots that its next request gives to this node.
     pub has_told_slots: bool,
+    /// Whether its FLUSHALL waits for the memory too, when the empty data set is saved.
+    pub(crate) awaits_freeing: bool,
     /// The masters that were asked for their epochs before its next request. Each has the PONG that
     /// will answer, until that has arrived or the master is silent.
     pub(crate) awaited_pongs: BTreeMap<slotproof_model::NodeId, Option<PongNumber>>,
@@ -282,6 +284,7 @@ impl Session {
             has_imported: false,
             is_sent_on: false,
             has_told_slots: false,
+            awaits_freeing: false,
             awaited_pongs: Default::default(),
             blocked: None,
             asking: false,
