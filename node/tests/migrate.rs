@@ -250,6 +250,8 @@ fn a_client_is_sent_on_when_a_replica_knows_that_the_key_is_gone() {
     let slot = u16::from(key_slot(b"k"));
     assert_eq!(client.run(&format!("CLUSTER SETSLOT {slot} MIGRATING {}", target.name)), "+OK");
     assert_eq!(client.run("DEL k"), ":1");
+    // SETSLOT has asked the replica too.
+    read_up_to(&mut replica, "DEL\r\n$1\r\nk\r\n");
     waits_for_replica(&source, &mut replica, &[b"GET", b"k"], &format!("-ASK {slot} 127.0.0.1:1"));
 }
 
