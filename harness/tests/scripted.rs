@@ -318,6 +318,45 @@ fn an_operator_can_be_stopped_while_it_waits() -> io::Result<()> {
     Ok(())
 }
 
+/// B has just replaced its master, and one of the two others hears of that late.
+#[test]
+fn a_master_that_hears_late_of_the_target_is_told_again() -> io::Result<()> {
+    for late in ['A', 'R'] {
+        let (heard, mut masters) = (Heard::default(), BTreeMap::new());
+        for (letter, name) in [('A', A), ('B', B), ('R', R)] {
+            let listener = TcpListener::bind("127.0.0.1:0")?;
+            let port = listener.local_addr()?.port();
+            scripted(listener, letter, &heard, move |line, heard| {
+                let knows = letter != late || times(heard, &format!("{late} CLUSTER NODES")) >= 5;
+                let entry = |id| {
+                    let myself = if id == name { "myself," } else { "" };
+                    let role = if id == B && !knows {
+                        format!("slave {}", "d".repeat(40))
+                    } else {
+                        "master -".into()
+                    };
+                    format!("{id} 127.0.0.1:1@1 {myself}{role} 0 0 1 connected\n")
+                };
+                match line {
+                    "CLUSTER NODES" => bulk(&[A, B, R].map(entry).concat()),
+                    "CLUSTER INFO" => epochs(u64::from(letter == 'A'), 1),
+                    line if line.ends_with(B) && !knows => "-ERR Target node is not a master\r\n".into(),
+                    line if line.starts_with("CLUSTER GETKEYSINSLOT") => "*0\r\n".into(),
+                    "INFO replication" => bulk("connected_slaves:0\r\n"),
+                    _ => "+OK\r\n".into(),
+                }
+            });
+            masters.insert(id(name)?, Peer::open("127.0.0.1", port, &Access::default())?);
+        }
+        let it = Move { slot: 5, from: id(A)?, to: id(B)? };
+        let mut operator = Operator::of(masters, &Access::default());
+        assert!(operator.move_slot(&it, &mut 0, &mut |_, _| ControlFlow::Continue(()))?.is_continue());
+        let refused = if late == 'A' { "MIGRATING" } else { "NODE" };
+        assert_eq!(times(&heard, &format!("{late} CLUSTER SETSLOT 5 {refused} {B}")), 2, "{late}");
+    }
+    Ok(())
+}
+
 /// The target of a move has ended, and its replica does not replace it.
 #[test]
 fn an_operator_can_be_stopped_while_it_waits_for_a_replica() -> io::Result<()> {

@@ -20,6 +20,9 @@ use crate::admin::resp::Value;
 const NEWS_LIMIT: Duration = Duration::from_secs(15);
 const NEWS_PAUSE: Duration = Duration::from_millis(50);
 
+/// The reply to a SETSLOT that names a replica.
+const NO_MASTER: &str = "ERR Target node is not a master";
+
 impl Operator {
     /// Returns the move with the current masters, if its source or its target was replaced since it
     /// was planned.
@@ -126,7 +129,8 @@ impl Operator {
 
     /// Like [`Self::finds_replacement`], after a node has refused a step. A master that was replaced
     /// loads the data of its new master, and cannot name it before. So this waits if a node is
-    /// loading, or if it said that the other node is no master.
+    /// loading, or if it said that the other node is no master. A node also says so of a new master that it
+    /// has not heard of yet, and then the steps can be repeated as soon as it has.
     fn awaits_replacement(
         &mut self,
         refusal: &io::Error,
@@ -136,12 +140,23 @@ impl Operator {
         let until = Instant::now() + NEWS_LIMIT;
         let is_sign = error_reply(refusal).is_some_and(is_sign_of_replacement);
         while !self.finds_replacement(it, observer)? {
+            if error_reply(refusal) == Some(NO_MASTER) && self.all_know_masters_of(it) {
+                break;
+            }
             if !is_sign || Instant::now() >= until {
                 return Ok(false);
             }
             pause(it, observer, NEWS_PAUSE)?;
         }
         Ok(true)
+    }
+
+    /// Whether each master that is still in use knows the source and the target as masters.
+    fn all_know_masters_of(&mut self, it: &Move) -> bool {
+        let leads = |nodes: &[SavedNode], id| nodes.iter().any(|n| n.id == id && n.flags.any(Flags::MASTER));
+        self.masters.iter_mut().filter(|(id, _)| !self.replaced.contains_key(id)).all(|(_, master)| {
+            master.view().is_ok_and(|view| [it.from, it.to].iter().all(|&id| leads(&view.saved.nodes, id)))
+        })
     }
 
     /// Checks whether the connection to a master was lost, and returns false if there is none. If the
@@ -307,7 +322,7 @@ impl Operator {
 fn is_sign_of_replacement(reply: &str) -> bool {
     // MIGRATE quotes the reply of its target.
     let quoted = reply.strip_prefix(TARGET_REPLIED);
-    quoted.unwrap_or(reply).starts_with("LOADING ") || reply == "ERR Target node is not a master"
+    quoted.unwrap_or(reply).starts_with("LOADING ") || reply == NO_MASTER
 }
 
 /// Whether a node loads its data. A node tests the rights first, so a refused PING says nothing.
