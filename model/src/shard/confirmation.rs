@@ -179,6 +179,44 @@ pub fn time_limit_ms(subject: Subject, node_timeout_ms: u64, imported_bytes: u64
     }
 }
 
+/// The time for which the replicas of a source have answered on the bus without confirming a departure.
+/// It outlasts a request, so a move waits only once for a replica that synchronises.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Lag(Option<Unconfirmed>);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Unconfirmed {
+    offset: i64,
+    since_ms: i64,
+    /// The lag is forgotten at this time, unless a request sees it again.
+    until_ms: i64,
+}
+
+impl Lag {
+    /// Returns the lag at a request that is held. `asked` is the offset that it waits for, if it has one yet.
+    #[must_use]
+    pub fn at(self, now_ms: i64, asked: Option<i64>, is_confirmed: impl Fn(i64) -> bool) -> Self {
+        let known = self.0.filter(|it| now_ms < it.until_ms && !is_confirmed(it.offset));
+        Self(known.or(asked.map(|offset| Unconfirmed { offset, since_ms: now_ms, until_ms: now_ms })))
+    }
+
+    /// Returns whether the replicas are [`Phase::Lagging`]. `answer` asks whether each was heard on the bus
+    /// within `limit_ms`, the time limit of a SETSLOT. One that was not ends the lag.
+    pub fn has_lasted(&mut self, now_ms: i64, limit_ms: i64, answer: impl FnOnce() -> bool) -> bool {
+        let until_ms = now_ms.saturating_add(limit_ms);
+        self.0 = self.0.filter(|_| answer()).map(|it| Unconfirmed { until_ms, ..it });
+        self.0.is_some_and(|it| now_ms - it.since_ms >= limit_ms)
+    }
+}
+
+/// Whether a MIGRATE must ask the replicas again although one has confirmed it. Writes to its slot wait only
+/// until `writes_wait_until_ms`, and the answer says nothing about those that were let in since.
+#[doc(hidden)]
+pub const fn is_outdated(is_confirmed: bool, writes_wait_until_ms: i64, now_ms: i64) -> bool {
+    is_confirmed && writes_wait_until_ms <= now_ms
+}
+
 /// A node or a connection that may be a replica, as its master sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]

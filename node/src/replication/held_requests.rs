@@ -3,7 +3,7 @@
 
 use slotproof_model::Slot;
 use slotproof_model::pace::CRON_MS;
-use slotproof_model::shard::confirmation::{Phase, Subject, Verdict};
+use slotproof_model::shard::confirmation::{self, Lag, Phase, Subject, Verdict};
 
 use super::held_replies::UNSENT;
 use super::{Link, Replication};
@@ -19,7 +19,7 @@ const MOVE_UNCONFIRMED: &str = "-NOREPLICAS No replica of this node answers, so 
 #[derive(Debug, Default)]
 pub(super) struct Requests {
     held: Vec<HeldRequest>,
-    lag: Option<Lag>,
+    lag: Lag,
     /// Whether a write waits for a MIGRATE.
     has_held_writes: bool,
     /// How many reports of slots without an announcement the stream has had.
@@ -42,15 +42,6 @@ enum Kind {
     /// A MIGRATE. Writes to its slot wait for it until this time, or the replica would never catch up.
     Migrate(Slot, i64),
     EmptyList,
-}
-
-/// Replicas that answer on the bus, and have not confirmed an offset. The times are Unix milliseconds.
-#[derive(Clone, Copy, Debug)]
-struct Lag {
-    offset: i64,
-    since_ms: i64,
-    /// The lag is forgotten at this time, unless a request sees it again.
-    until_ms: i64,
 }
 
 /// What happens to a request that may have to wait for a replica.
@@ -124,10 +115,11 @@ impl Server<'_> {
         if !waits || self.control.clients[client].multi.is_some() {
             return RequestStep::Runs;
         }
-        // An answer that comes after other writes were let in says nothing about these.
-        let is_outdated = |it: &HeldRequest| {
-            matches!(it.kind, Kind::Migrate(_, until_ms) if until_ms <= self.data.now_ms)
-                && self.is_known(it.offset)
+        let is_outdated = |it: &HeldRequest| match it.kind {
+            Kind::Migrate(_, until_ms) => {
+                confirmation::is_outdated(self.is_known(it.offset), until_ms, self.data.now_ms)
+            }
+            _ => false,
         };
         let asked = earlier.filter(|it| !is_outdated(it));
         let until_ms = match self.judge_request(Subject::Departure, earlier, asked.map(|it| it.offset)) {
@@ -169,20 +161,17 @@ impl Server<'_> {
         }
     }
 
-    /// Returns whether the replicas are [`Phase::Lagging`]. The lag outlasts a request, so a move waits
-    /// only once for a replica that synchronises. No replica has confirmed `offset`.
+    /// Returns whether the replicas are [`Phase::Lagging`]. No replica has confirmed `offset`.
     fn replicas_lag(&mut self, offset: Option<i64>) -> bool {
-        let (now_ms, until_ms) = (self.data.now_ms, self.end_of_wait(Subject::SetSlot, 0));
-        let known = self.control.replication.requests.lag.take();
-        let known = known.filter(|it| now_ms < it.until_ms && !self.is_known(it.offset));
-        let Some(lag) = known.or(offset.map(|offset| Lag { offset, since_ms: now_ms, until_ms })) else {
-            return false;
-        };
-        let limit_ms = until_ms - now_ms;
-        let answer =
-            self.with_cluster(|cluster, server| cluster.replicas_answer(server, limit_ms.unsigned_abs()));
-        self.control.replication.requests.lag = (answer == Some(true)).then_some(Lag { until_ms, ..lag });
-        answer == Some(true) && now_ms - lag.since_ms >= limit_ms
+        let now_ms = self.data.now_ms;
+        let limit_ms = self.end_of_wait(Subject::SetSlot, 0) - now_ms;
+        let mut lag = self.control.replication.requests.lag.at(now_ms, offset, |it| self.is_known(it));
+        let lags = lag.has_lasted(now_ms, limit_ms, || {
+            self.with_cluster(|cluster, server| cluster.replicas_answer(server, limit_ms.unsigned_abs()))
+                == Some(true)
+        });
+        self.control.replication.requests.lag = lag;
+        lags
     }
 
     /// Asks the replicas for their offsets, and returns the one that has all entries until now.
