@@ -12,6 +12,7 @@ mod controls;
 mod deviations;
 mod effects;
 mod exchangeable;
+mod failed_replicas;
 mod failure_detection;
 mod faults;
 mod findings;

@@ -4,7 +4,7 @@
 //! A replica with a budget of `pauses` can be *slow*. Its master waits for it until it is marked FAIL.
 //! While it does not run, the time limit of each held reply may end. Any other replica answers in time if
 //! it runs, and counts as marked FAIL at once if it does not. With streams each replica can be slow: the
-//! time limit may also end while its stream does not flow. A departure waits for no replica that is marked.
+//! time limit may also end while its stream does not flow. No reply waits for a replica that is marked.
 
 use crate::check::environment::methods::*;
 use crate::check::environment::scripts::Outcome;
@@ -54,10 +54,7 @@ impl World {
             Reply::Departure(_) => Subject::Departure,
         };
         let describe = |(replica, is_marked): (usize, bool)| {
-            let is_fail = match self.can_be_slow(replica) {
-                true => is_marked,
-                false => !s.runs(replica) || is_marked && subject == Subject::Departure,
-            };
+            let is_fail = is_marked || !self.can_be_slow(replica) && !s.runs(replica);
             // A replica may have been paused after its acknowledgement, or before it.
             let has_answered = self.is_slow(s, replica) && phase != Phase::Overdue;
             let is_heard = s.runs(replica) || has_answered && s.nodes[replica].life == Life::Paused;
