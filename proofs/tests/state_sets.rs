@@ -13,7 +13,7 @@ use crate::parts::{Part, in_parts};
 
 const MEMORY: usize = 3 << 30;
 /// Sets are slow in a world whose states differ mostly in their streams.
-const MAX_WORK: u64 = 1_000_000;
+const MAX_WORK: u64 = 30_000_000;
 
 fn search(world: &World) -> Explorer<'_, World> {
     Explorer::new(world)
@@ -60,16 +60,13 @@ fn scenario(&(name, stale_headers, ..): &Row) -> Scenario {
     Scenario { stale_headers, ..built_in(name) }
 }
 
-/// Compares a part of the worlds that have this number of states. Returns in how many the sets came to their end.
+/// Compares a part of the worlds that have this number of states. Returns how many these are.
 fn compare(part: Part, states: Range<usize>) -> usize {
     let fits = |row: &&Row| states.contains(&row.2) && World::new(scenario(row)).unwrap().fits_sets();
     let (mut compared, mut wrong) = (0, Vec::new());
     for row in part.of_rows(LEDGER.iter().filter(fits)) {
         match difference(&scenario(row), MAX_WORK) {
             Ok(None) => compared += 1,
-            Err(why @ (Unfinished::Stopped | Unfinished::TooLarge)) if row.2 >= 5_000 => {
-                eprintln!("{} is not compared: {why}", row.0);
-            }
             other => wrong.push((row.0, other)),
         }
     }
@@ -94,9 +91,9 @@ fn medium_worlds_are_equal_both_ways(part: Part) {
     assert!(compare(part, 5_000..200_000) > 30);
 }
 
-in_parts!(larger_worlds_are_equal_both_ways, "long: 400 s", [a, b, c, d, e, f]);
+in_parts!(larger_worlds_are_equal_both_ways, "long: 400 s", [a, b]);
 fn larger_worlds_are_equal_both_ways(part: Part) {
-    assert!(compare(part, 200_000..usize::MAX) > 3);
+    assert!(compare(part, 200_000..usize::MAX) > 15);
 }
 
 fn ordinary(name: &str) -> Scenario {
