@@ -35,7 +35,7 @@ impl<T> Segments<T> {
         (segment as usize, (n - (1 << (segment + FIRST))) as usize)
     }
 
-    #[inline]
+    #[inline(always)]
     fn get(&self, number: u32) -> Option<&T> {
         let (segment, at) = Self::place(number);
         self.0[segment].get()?[at].get()
@@ -96,7 +96,7 @@ impl<K: Eq + Hash, V, H: Hasher + Default> Table<K, V, H> {
     }
 
     /// Returns the entry with this number.
-    #[inline]
+    #[inline(always)]
     pub(in crate::check) fn entry(&self, number: u32) -> &(K, V) {
         self.entries.get(number).expect("a number that was given")
     }
@@ -108,14 +108,18 @@ impl<K: Eq + Hash, V, H: Hasher + Default> Table<K, V, H> {
 
     /// Returns the number of a key's entry. If the key is new, `make` computes its value, and may
     /// use this table for that.
+    #[inline]
     pub(in crate::check) fn number(&self, key: K, make: impl FnOnce(&K) -> V) -> u32 {
         let hash = self.hasher.hash_one(&key);
-        if let Some(number) = self.search::<K>(&key, hash) {
-            return number;
-        }
+        self.search::<K>(&key, hash).map_or_else(|| self.add(key, hash, make), |(number, _)| number)
+    }
+
+    /// Adds an entry, unless another thread has done so. Returns its number.
+    #[inline(never)]
+    fn add(&self, key: K, hash: u64, make: impl FnOnce(&K) -> V) -> u32 {
         let value = make(&key);
         let mut len = self.len.0.lock().expect("no panic while held");
-        if let Some(number) = self.search::<K>(&key, hash) {
+        if let Some((number, _)) = self.search::<K>(&key, hash) {
             return number;
         }
         let number = len.1.pop().unwrap_or(len.0);
@@ -127,7 +131,7 @@ impl<K: Eq + Hash, V, H: Hasher + Default> Table<K, V, H> {
 
     /// Returns the number of a key's entry, if there is one.
     pub(in crate::check) fn find(&self, key: &K) -> Option<u32> {
-        self.search(key, self.hasher.hash_one(key))
+        self.search(key, self.hasher.hash_one(key)).map(|(number, _)| number)
     }
 
     /// Removes the entries whose numbers `keep` refuses. Later entries get these numbers, and until then
@@ -151,8 +155,8 @@ impl<K: Eq + Hash, V, H: Hasher + Default> Table<K, V, H> {
         unused.sort_unstable_by(|a, b| b.cmp(a));
     }
 
-    #[inline]
-    fn search<Q: Eq + ?Sized>(&self, key: &Q, hash: u64) -> Option<u32>
+    #[inline(always)]
+    fn search<Q: Eq + ?Sized>(&self, key: &Q, hash: u64) -> Option<(u32, &V)>
     where
         K: Borrow<Q>,
     {
@@ -163,8 +167,11 @@ impl<K: Eq + Hash, V, H: Hasher + Default> Table<K, V, H> {
             if place == FREE {
                 return None;
             }
-            if place & TAG == hash & TAG && self.entry(place as u32).0.borrow() == key {
-                return Some(place as u32);
+            if place & TAG == hash & TAG
+                && let (found, value) = self.entry(place as u32)
+                && found.borrow() == key
+            {
+                return Some((place as u32, value));
             }
             at = (at + 1) & (index.len() - 1);
         }
@@ -187,8 +194,13 @@ impl<K: Eq + Hash, V, H: Hasher + Default> Table<K, V, H> {
     }
 
     /// Returns the value of a key, which is computed only once.
+    #[inline]
     pub(in crate::check) fn answer(&self, key: K, compute: impl FnOnce(&K) -> V) -> &V {
-        &self.entry(self.number(key, compute)).1
+        let hash = self.hasher.hash_one(&key);
+        match self.search::<K>(&key, hash) {
+            Some((_, value)) => value,
+            None => &self.entry(self.add(key, hash, compute)).1,
+        }
     }
 }
 
@@ -214,7 +226,7 @@ impl<T: Eq + Hash, H: Hasher + Default> Interner<T, H> {
     where
         T: Borrow<Q>,
     {
-        self.search(content, self.hasher.hash_one(content))
+        self.search(content, self.hasher.hash_one(content)).map(|(number, _)| number)
     }
 
     /// Returns the content with this number.
@@ -250,6 +262,7 @@ impl Hasher for Mix {
         fold(self.0)
     }
 
+    #[inline]
     fn write(&mut self, bytes: &[u8]) {
         let mut rest = bytes;
         while let Some((word, after)) = rest.split_first_chunk::<8>() {

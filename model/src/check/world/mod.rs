@@ -34,7 +34,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use stateright::{Model, Property};
 
-use super::explore::{Explorable, Interner, Pair, Parts, StepKind, Successor, Taken, Visit};
+use super::explore::{Explorable, Interner, Mix, Pair, Parts, StepKind, Successor, Taken, Visit};
 use super::questions::Question;
 use super::scenario::{
     Account, Client, FaultKind, Incident, MAX_BUDGETS, MAX_NODES, ProcessCommand, Scenario, ScenarioError,
@@ -70,7 +70,7 @@ pub struct World {
     /// The streams and data files, if the scenario asks for them.
     store: store::data::DataStore,
     /// The connections of jobs and the streams of replicas.
-    traffics: Interner<store::traffic::Traffic>,
+    traffics: Interner<store::traffic::Traffic, Mix>,
     pub(super) scripts: Vec<super::environment::scripts::Scripts>,
     shape: Shape,
     /// The nodes that may be suspected, as bits.

@@ -110,9 +110,9 @@ impl World {
 
     /// Returns the links on which `from` sends.
     pub(crate) fn links_of(&self, from: usize) -> impl Iterator<Item = u8> + '_ {
-        let kinds: &[bool] = if self.scenario.options.two_links { &[false, true] } else { &[false] };
-        let others = (0..self.shape.nodes).filter(move |&to| to != from);
-        others.flat_map(move |to| kinds.iter().map(move |&reply| link(from, to, reply)))
+        let two_links = self.scenario.options.two_links;
+        let all = link(from, 0, false)..link(from, self.shape.nodes, false);
+        all.filter(move |&l| (two_links || !is_reply(l)) && l & !1 != link(from, from, false))
     }
 
     /// Returns the links on which a node may send its header now.

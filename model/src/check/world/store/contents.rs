@@ -105,7 +105,7 @@ pub(crate) struct Contents {
     pub(crate) commands: Vec<Input>,
     /// The commands of atomic migrations, by their numbers. `commands` has placeholders for them.
     pub(crate) job_commands: BTreeMap<u16, JobCommand>,
-    pub(crate) job_inputs: Interner<ForJobs>,
+    pub(crate) job_inputs: Interner<ForJobs, Mix>,
     /// The calls of hand-overs that a step sends, by its number.
     pub(crate) calls: Table<u32, Box<[Given]>, Mix>,
     /// The calls in which a node may tell the outcomes of its records, by the number of its state.
@@ -199,21 +199,21 @@ impl Contents {
     }
 
     /// Returns the facts of a content.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn facts(&self, id: u32) -> &Facts {
         self.watch.note(id, Reading::All);
         &self.nodes.entry(id).1
     }
 
     /// Returns the facts of a content that change rarely. A step that asks every node should use these.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn outline(&self, id: u32) -> &Outline {
         self.watch.note(id, Reading::Outline);
         &self.nodes.entry(id).1.outline
     }
 
     /// Returns [`Facts::header`], for a step that needs nothing else of this content.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn header(&self, id: u32) -> u32 {
         self.watch.note(id, Reading::Header);
         self.nodes.entry(id).1.header

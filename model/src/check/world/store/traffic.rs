@@ -4,7 +4,7 @@
 use super::data::Labels;
 use crate::check::environment::connections::{self, EndState};
 use crate::check::environment::replication::Feed;
-use crate::check::explore::Interner;
+use crate::check::explore::{Interner, Mix};
 use crate::check::scenario::MAX_NODES;
 use crate::check::world::World;
 use crate::check::world::state::Rest;
@@ -35,7 +35,7 @@ pub(crate) struct Traffic {
 
 impl Traffic {
     /// Returns a table in which the number 0 stands for nothing under way.
-    pub(in crate::check) fn interner() -> Interner<Self> {
+    pub(in crate::check) fn interner() -> Interner<Self, Mix> {
         let all = Interner::new();
         all.id(Self::default());
         all
