@@ -8,6 +8,7 @@
 //! Other worlds have no queues: one step repeats a request and delivers it, or the answer to it. There a call
 //! can outlive the state that it came from only with `late_calls`.
 
+use std::cell::OnceCell;
 use std::ops::Range;
 
 use crate::check::environment::methods::*;
@@ -36,6 +37,10 @@ enum Due {
 
 /// Some senders of requests, and some of their receivers.
 type Pairs = [Range<usize>; 2];
+
+/// The first link of one state on which a heartbeat has news, once it is known.
+#[derive(Default)]
+pub(crate) struct FirstNews(OnceCell<Option<u8>>);
 
 impl World {
     /// Finds the steps of the calls from [`Events::nodes`] to [`Events::peers`], and of the answers to them.
@@ -129,7 +134,8 @@ impl World {
 
     /// Finds the time limits that end early, and the calls that are lost or held up.
     pub(crate) fn call_faults(&self, s: &Rest, steps: &mut Events<'_>) {
-        for given in self.overdue(s, 0..self.shape.nodes, |_, _| true) {
+        let can_pay = |node, _: &Handover| self.can_spend_on_node(s, FaultKind::ExpiredPause, node);
+        for given in self.overdue(s, 0..self.shape.nodes, can_pay) {
             for next in self.spend_on_node(s, FaultKind::ExpiredPause, given.node.into()) {
                 self.take_job_step(next, JobStep::Gets(given), StepKind::Fault, steps);
             }
@@ -146,7 +152,7 @@ impl World {
         }
         let is_free = self.traffic(s).late_call.is_none();
         for from in (0..self.shape.nodes).filter(|&node| is_free && s.runs(node)) {
-            if self.spend_on_node(s, FaultKind::LateCall, from).next().is_none() {
+            if !self.can_spend_on_node(s, FaultKind::LateCall, from) {
                 continue;
             }
             let queued = self.traffic(s).calls.iter().filter(|(it, _)| usize::from(*it) == from);
@@ -203,12 +209,12 @@ impl World {
     }
 
     /// Returns whether a routine heartbeat may arrive on a link: see the option `one_order`.
-    pub(crate) fn is_next_heartbeat(&self, s: &Rest, link: u8) -> bool {
+    pub(crate) fn is_next_heartbeat(&self, s: &Rest, link: u8, first: &FirstNews) -> bool {
         let has_news = |&l: &u8| self.has_news_for(s, source(l), target(l), is_reply(l));
         !(self.scenario.options.one_order && self.shape.jobs)
             || s.nodes[target(link)].suspectable_after_pause != 0
-            || has_news(&link)
-                && self.links_in_use(s).find(has_news) == Some(link)
+            || (first.0.get().is_some() || has_news(&link))
+                && *first.0.get_or_init(|| self.links_in_use(s).find(has_news)) == Some(link)
                 && !self.jobs_are_busy(s)
                 && !self.feeds_are_busy(s)
                 && !self.has_due_call(s)

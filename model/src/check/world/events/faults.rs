@@ -23,10 +23,10 @@ impl World {
                 Life::Up => {
                     for kind in [FaultKind::Crash, FaultKind::Power, FaultKind::Absence, FaultKind::Death] {
                         let is_long = matches!(kind, FaultKind::Absence | FaultKind::Death);
-                        let paid = self.spend_on_node(s, kind, node);
-                        for base in paid.filter(|_| !is_long || self.may_stay_away(s, node)) {
+                        let payers = self.payers_at(s, kind, node);
+                        for budget in payers.filter(|_| !is_long || self.may_stay_away(s, node)) {
                             self.crash(
-                                base,
+                                self.pay(s, budget),
                                 node,
                                 kind,
                                 (Move::Fault(kind.at(node)), StepKind::Fault),
@@ -86,7 +86,15 @@ impl World {
 
     /// Returns the world with a fault at a node paid for, once for each budget that can pay.
     pub(crate) fn spend_on_node(&self, s: &Rest, kind: FaultKind, node: usize) -> impl Iterator<Item = Next> {
-        self.spend(s, move |a| a.kind == kind && a.nodes >> node & 1 == 1)
+        self.payers_at(s, kind, node).map(move |n| self.pay(s, n))
+    }
+
+    pub(crate) fn can_spend_on_node(&self, s: &Rest, kind: FaultKind, node: usize) -> bool {
+        self.payers_at(s, kind, node).next().is_some()
+    }
+
+    fn payers_at(&self, s: &Rest, kind: FaultKind, node: usize) -> impl Iterator<Item = usize> {
+        self.payers(s, move |a| a.kind == kind && a.nodes >> node & 1 == 1)
     }
 
     /// Returns the world with a fault on a link paid for, once for each budget that can pay.
@@ -97,12 +105,14 @@ impl World {
         from: usize,
         to: usize,
     ) -> impl Iterator<Item = Next> {
-        self.spend(s, move |a| a.kind == kind && a.links & link_bit(from, to) != 0)
+        let payers = self.payers(s, move |a| a.kind == kind && a.links & link_bit(from, to) != 0);
+        payers.map(move |n| self.pay(s, n))
     }
 
-    fn spend(&self, s: &Rest, pays: impl Fn(&Account) -> bool) -> impl Iterator<Item = Next> {
+    /// Returns the budgets of this kind that are not used up.
+    fn payers(&self, s: &Rest, pays: impl Fn(&Account) -> bool) -> impl Iterator<Item = usize> {
         let left = self.accounts.iter().zip(&s.budgets).enumerate();
-        left.filter(move |(_, (account, left))| **left > 0 && pays(account)).map(move |(n, _)| self.pay(s, n))
+        left.filter(move |(_, (account, left))| **left > 0 && pays(account)).map(|(n, _)| n)
     }
 
     /// Returns the world in which this budget has paid for one fault.

@@ -10,6 +10,7 @@
 
 use crate::check::explore::StepKind;
 use crate::check::scenario::{MAX_NODES, link_bit};
+use crate::check::world::events::calls::FirstNews;
 use crate::check::world::shell::{In, Pick, Sent};
 use crate::check::world::state::{Life, Rest};
 use crate::check::world::store::edit::{Next, Only, Removal};
@@ -122,11 +123,11 @@ impl World {
     }
 
     /// Finds the steps in which a heartbeat with the sender's current header arrives on a link.
-    pub(crate) fn heartbeats(&self, s: &Rest, l: u8, steps: &mut Events<'_>) {
+    pub(crate) fn heartbeats(&self, s: &Rest, l: u8, first: &FirstNews, steps: &mut Events<'_>) {
         steps.link = HeartbeatLink::new(l);
         if self.scenario.options.queues.is_some() {
             self.send_header(s, l, steps);
-        } else if s.runs(target(l)) && self.is_next_heartbeat(s, l) {
+        } else if s.runs(target(l)) && self.is_next_heartbeat(s, l, first) {
             self.heartbeat(s, l, steps);
         }
         steps.link = HeartbeatLink::NONE;

@@ -9,6 +9,7 @@ use super::parts::{Aspect, Change, Levels, MAX_LEVELS, NONE, Parts, SAME, core_o
 use super::relation::{Need, Variable};
 use super::search::{Purpose, Search};
 use crate::check::explore::{StepKind, Test};
+use crate::check::world::events::calls::FirstNews;
 use crate::check::world::events::links::{source, target};
 use crate::check::world::events::sections::Section;
 use crate::check::world::state::WorldState;
@@ -68,7 +69,9 @@ impl World {
         steps: &mut Events<'_>,
     ) -> Option<(usize, Aspect)> {
         match group {
-            Group::Heartbeats(link) if self.may_send(s, link) => self.heartbeats(s, link, steps),
+            Group::Heartbeats(link) if self.may_send(s, link) => {
+                self.heartbeats(s, link, &FirstNews::default(), steps)
+            }
             Group::Arrival(link) => {
                 s.messages.first(link).into_iter().for_each(|item| self.arrives(s, *item, steps));
                 return Some((levels.queue(source(link), target(link)), Aspect::First(link)));

@@ -6,6 +6,7 @@ use std::cell::Cell;
 use super::edit::{Bound, Next};
 use super::successors::{Events, Hop, Sink};
 use crate::check::explore::{StepKind, Taken};
+use crate::check::world::events::calls::FirstNews;
 use crate::check::world::reduce::symmetry::Symmetry;
 use crate::check::world::sample::schedule::Rank;
 use crate::check::world::state::WorldState;
@@ -87,16 +88,16 @@ impl World {
         let from = direct.from;
         let mut events = Events::new(self, from, Sink::State(direct));
         let queues = self.scenario.options.queues.is_some();
-        let mut links = self.links_in_use(from).peekable();
+        let (mut links, first) = (self.links_in_use(from).peekable(), FirstNews::default());
         for item in from.messages.firsts() {
             while let Some(link) = links.next_if(|&link| link <= item.link) {
                 if link < item.link || queues {
-                    self.heartbeats(from, link, &mut events);
+                    self.heartbeats(from, link, &first, &mut events);
                 }
             }
             self.arrives(from, *item, &mut events);
         }
-        links.for_each(|link| self.heartbeats(from, link, &mut events));
+        links.for_each(|link| self.heartbeats(from, link, &first, &mut events));
         for item in from.messages.firsts().filter(|_| self.shape.faults) {
             let count = from.messages.on_link(item.link).count() as u8;
             self.losses(from, item.link, count, &mut events);

@@ -17,6 +17,7 @@ use super::messages::{Item, Messages};
 use crate::check::explore::{Mix, Pair, Parts, StepKind, Taken};
 use crate::check::old_phrases::contains_any;
 use crate::check::scenario::MAX_NODES;
+use crate::check::world::events::calls::FirstNews;
 use crate::check::world::events::links::target;
 use crate::check::world::reduce::outdated::Listener;
 use crate::check::world::reduce::symmetry::Symmetry;
@@ -557,7 +558,8 @@ impl<V: FnMut(Hop<Pair>)> Way<'_, V> {
         self.memory.alone += 1;
         let (world, nodes, mut may_lose) = (self.world, 0..self.world.shape.nodes, false);
         let found = self.find(number, |rest, events| {
-            world.links_in_use(rest).for_each(|link| world.heartbeats(rest, link, events));
+            let first = FirstNews::default();
+            world.links_in_use(rest).for_each(|link| world.heartbeats(rest, link, &first, events));
             world.own_moves(rest, events);
             may_lose = world.shape.faults
                 && nodes.clone().any(|from| nodes.clone().any(|to| world.may_lose(rest, from, to)));
