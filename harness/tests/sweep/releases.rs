@@ -22,6 +22,7 @@ const LEFT_OPEN: &str = "fix, full-node: clean, with an error";
 fn outcomes(server: &Program, cases: &str, build: &str) -> io::Result<BTreeMap<String, String>> {
     let out = swept(server, cases, &["--no-faults", "--verbose", "--tool", build])?;
     assert!(matches!(out.status.code(), Some(0 | 1)) && !out.stdout.contains("NO RESULT"), "{}", out.text());
+    eprintln!("{build}:\n{}", out.stderr);
     let numbered = out.stderr.lines().filter(|line| line.starts_with(char::is_numeric));
     let runs = numbered.filter_map(|line| line.split_once(' ')?.1.split_once(", no fault: "));
     Ok(runs.map(|(case, outcome)| (case.into(), outcome.into())).collect())

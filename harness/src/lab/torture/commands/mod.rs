@@ -65,6 +65,9 @@ pub fn run(own: &Path, options: &Options, tell: &(dyn Fn(&str, bool) + Sync)) ->
             let outcome = sweep.decide(case)?;
             let line = format!("{}/{} {outcome}", ended.fetch_add(1, Ordering::Relaxed), cases.len());
             tell(&line, options.verbose);
+            if let Some(output) = outcome.complaint().filter(|_| options.verbose && case.strike.is_none()) {
+                tell(&format!("  output of {case}: {output}"), true);
+            }
             Ok(outcome)
         })
     };

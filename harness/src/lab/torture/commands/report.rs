@@ -70,6 +70,11 @@ impl Outcome {
         }
     }
 
+    /// Returns the last words of a program that has lost nothing, but has not succeeded.
+    pub(super) fn complaint(&self) -> Option<&str> {
+        (self.verdict == Verdict::Clean && !self.has_succeeded).then_some(&self.last_line)
+    }
+
     fn describe(&self, setting: &Setting<'_>) -> Vec<String> {
         let mut lines = vec![self.headline(), format!("  run:     {}", self.case)];
         lines.extend(self.held.iter().map(|request| format!("  request: {request}")));
