@@ -32,6 +32,22 @@ fn closed_connections_leave_no_node_out_of_a_barrier() -> io::Result<()> {
     stage.has_all_keys(TARGET)
 }
 
+#[test]
+#[ignore = "needs redis-server 7.0"]
+fn a_barrier_stops_waiting_for_a_node_that_is_forgotten_meanwhile() -> io::Result<()> {
+    const THIRD: usize = 2;
+    let mut stage = Stage::new(&Program::Redis, THIRD)?;
+    let forget = format!("CLUSTER FORGET {}", stage.0.nodes[REPLICA].id()?);
+    stage.0.nodes[SOURCE].ask(&forget)?;
+    let mut knowing = vec![TARGET, THIRD];
+    move_with(&mut stage, |cluster, step| match step {
+        MoveStep::Waiting => knowing.drain(..).try_for_each(|n| cluster.nodes[n].ask(&forget).map(drop)),
+        _ if knowing.is_empty() => Ok(()),
+        _ => Err(io::Error::other("the barrier has not waited")),
+    })?;
+    stage.has_all_keys(TARGET)
+}
+
 /// Each value has 100 kB, and the source limits its replies.
 fn with_reply_limit(limit: &str) -> io::Result<Stage> {
     let stage = Stage::new(&Program::Redis, TARGET)?;

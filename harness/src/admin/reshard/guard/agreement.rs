@@ -77,6 +77,18 @@ impl Operator {
                 )));
             }
             pause(it, observer, LONGEST_PAUSE.min(begun.elapsed() / 4))?;
+            if older.is_none() {
+                self.leave_out_forgotten(it, &mut running);
+            }
+        }
+    }
+
+    /// Removes the nodes that a barrier would not wait for if it began now. A node of Valkey that runs on after
+    /// CLUSTER FORGET introduces itself again and again, and each time it is forgotten within a second or so.
+    fn leave_out_forgotten(&mut self, it: &Move, running: &mut Running) {
+        if let Ok(view) = self.ask_another(&it.from, Peer::view) {
+            running
+                .retain(|id, node| !node.slots.is_empty() || view.saved.nodes.iter().any(|it| it.id == *id));
         }
     }
 
@@ -109,6 +121,7 @@ impl Operator {
                 .map_or(id.to_string(), |node| format!("{}:{}", node.address.ip, node.address.port))
         });
         Err(match dissent {
+            Dissent::Membership if one == other => format!("{one} does not know {about}"),
             Dissent::Collision => format!("{about} has the config epoch of another master"),
             Dissent::Membership => format!("{one} or {other} does not know {about}"),
             Dissent::Role => format!("{one} and {other} differ in the role of {about}"),
