@@ -208,7 +208,9 @@ impl World {
             if is_well(before) {
                 return Some(step);
             }
-            let answer = (!is_large).then(|| self.can_rest_where(is_well, before, &mut hopeless)).flatten();
+            let answer = (!is_large)
+                .then(|| self.can_rest_where(is_well, before, self.max_searched, &mut hopeless))
+                .flatten();
             is_large = answer.is_none();
             if answer.unwrap_or_else(|| may_recover(before)) {
                 return Some(step);
@@ -220,16 +222,17 @@ impl World {
     /// Returns whether fair steps lead from a state to a state at rest in which a property holds.
     /// After [`MAX_SEARCHED`] states the answer is yes.
     fn may_end_well(&self, property: &str, from: &WorldState) -> bool {
-        self.can_rest_where(|s| self.complaint(property, s).is_none(), from, &mut HashSet::new())
-            .unwrap_or(true)
+        let is_well = |s: &WorldState| self.complaint(property, s).is_none();
+        self.can_rest_where(is_well, from, self.max_searched, &mut HashSet::new()).unwrap_or(true)
     }
 
     /// Returns whether fair steps lead from a state to a state at rest that `is_well` accepts, or `None`
-    /// if that is still open after [`MAX_SEARCHED`] states. States that cannot reach such an end are added to `hopeless`.
+    /// if that is still open after `most` states. States that cannot reach such an end are added to `hopeless`.
     pub(super) fn can_rest_where(
         &self,
         is_well: impl Fn(&WorldState) -> bool,
         from: &WorldState,
+        most: usize,
         hopeless: &mut HashSet<WorldState>,
     ) -> Option<bool> {
         let mut seen = HashSet::new();
@@ -238,7 +241,7 @@ impl World {
             if hopeless.contains(&state) || !seen.insert(state.clone()) {
                 continue;
             }
-            if seen.len() + hopeless.len() > self.max_searched {
+            if seen.len() + hopeless.len() > most {
                 return None;
             }
             let mut moves = false;

@@ -5,6 +5,7 @@ use std::collections::HashSet;
 use crate::check::environment::methods::*;
 use crate::check::explore::{Counterexample, Property, Report};
 use crate::check::scenario::FaultKind;
+use crate::check::world::story::MAX_SEARCHED;
 use crate::check::world::{World, WorldState};
 
 /// Returns the name under which a property is judged without the runs that lack an election.
@@ -62,6 +63,7 @@ impl World {
             *left = left.saturating_add(u8::from(account.kind == FaultKind::MoreElections));
         }
         let is_well = |s: &WorldState| !self.is_found_at_rest(name, s);
-        self.can_rest_where(is_well, &end, &mut HashSet::new()) == Some(true)
+        // The answer is part of the verdict, so the lower limit of a hunt does not apply.
+        self.can_rest_where(is_well, &end, MAX_SEARCHED, &mut HashSet::new()) == Some(true)
     }
 }
