@@ -108,10 +108,11 @@ impl Start {
             | Self::DefaultFiles
             | Self::IdleTimeout
             | Self::RestrictedUser
-            | Self::KeylessUser
             | Self::EmptyMaster
             | Self::RecentFailover
             | Self::RecentJob => true,
+            // The only node of the shard that has this user would leave.
+            Self::KeylessUser => subject != Subject::Replace,
             Self::ReplyLimit | Self::FullNode => {
                 matches!(subject, AddMaster | AddReplica | DelMaster | DelReplica | Failover | Backup)
             }
@@ -272,6 +273,10 @@ fn form(nodes: &mut Nodes, setting: &Setting<'_>, case: &Case) -> io::Result<()>
         // A replica without any write of its master may refuse to replace it.
         Keys::touch(nodes, first)?;
         nodes.node(Source).ask("CLUSTER FAILOVER")?;
+        for (sibling, _) in replicas(&members, first).into_iter().filter(|it| it.1 == first && it.0 != Source)
+        {
+            wait("a replica to follow the new master", || follows_source(nodes, sibling))?;
+        }
         await_health(nodes, &members, Source)?;
     }
     if first == Former {
@@ -308,6 +313,13 @@ fn replicas(members: &[Role], first: Role) -> Vec<(Role, Role)> {
         (NewReplica, New),
     ];
     all.into_iter().filter(|(replica, _)| *replica != first && members.contains(replica)).collect()
+}
+
+/// Whether a replica follows the source. After a failover, one of Redis 8 can stay a replica of the former master.
+fn follows_source(nodes: &Nodes, replica: Role) -> io::Result<bool> {
+    let (node, source) = (nodes.node(replica), nodes.id(Source));
+    let follows = node.view()?.iter().any(|it| it.id == nodes.id(replica) && it.master == source);
+    Ok(follows || node.ask(&format!("CLUSTER REPLICATE {source}")).is_ok())
 }
 
 fn all_know(nodes: &Nodes, members: &[Role], replicas: &[(Role, Role)]) -> io::Result<bool> {
