@@ -52,7 +52,7 @@ pub enum Files {
 /// [`Counting`](crate::memory::Counting). `progress` gets the number of loaded bytes from time to time.
 ///
 /// # Errors
-/// If a node would not start from the files, a journal has no record in `nodes_conf`, the data exceeds
+/// If a node would not start from the files, a journal is missing or has no record in `nodes_conf`, the data exceeds
 /// `max_memory`, or the output fails.
 pub fn write_dump(
     files: &Files,
@@ -141,7 +141,15 @@ async fn load_snapshot(
         load_rdb(shared, &mut file, rules).await?;
     }
     shared.borrow_mut().control.saves.journals.files.clone_from(journals);
-    load_found_journals(shared).await
+    load_found_journals(shared).await?;
+    let control = &shared.borrow().control;
+    control.saves.journals.missing(&control.moves.imports).map_or(Ok(()), |job| {
+        Err(format!(
+            "the journal of hand-over {job} is missing. By nodes.conf its slots have moved to this node, and the \
+             dump lacks their keys. Add the file whose name ends with .import-{job}, or send SAVE to the node and \
+             copy the dump again. To go on without these keys, move nodes.conf away"
+        ))
+    })
 }
 
 fn dump_into(server: &mut Server<'_>, output: &mut dyn Write) -> Result<(), String> {

@@ -110,7 +110,8 @@ pub enum Objection {
         /// The greatest epoch in the file.
         saved: Epoch,
     },
-    /// It has told this node of files with more data, and no replica that runs has that data.
+    /// It has told this node of files with more data, and no replica that runs has that data. With its own
+    /// name, its nodes.conf says so: the journal of an import is missing.
     OldData(NodeId),
     /// No other node runs, so none can tell whether its files are old. Without the other masters it
     /// could not serve clients anyway.
@@ -218,6 +219,19 @@ impl Saved {
             return Admission::Wait(objection);
         }
         newest.map_or(Admission::Join, |(_, replica)| Admission::Copy(replica))
+    }
+
+    /// Decides for a node that could join, but whose data lacks the keys of an import. A master would serve their
+    /// slots as empty, so it stays out unless it has been replaced.
+    pub(super) fn admission_without_journal(&self, rules: &Rules, heard: &[Witness<'_>]) -> Admission {
+        let Some(me) = self.node(&self.me).filter(|_| rules.start_asks_peers && self.is_master(&self.me)) else {
+            return Admission::Join;
+        };
+        let is_taken = |view: &Saved, slot| {
+            view.nodes.iter().any(|n| n.id != me.id && n.config_epoch > me.config_epoch && n.slots.contains(slot))
+        };
+        let is_replaced = is_voting(me) && heard.iter().any(|w| me.slots.iter().all(|it| is_taken(w.view, it)));
+        if is_replaced { Admission::Join } else { Admission::Wait(Objection::OldData(self.me)) }
     }
 
     /// Objects if this master has promised more of its files than it has loaded, or can copy from the
@@ -509,6 +523,17 @@ mod tests {
         assert_eq!(found(Some(at(1)), 1, &other, Some(9)), Admission::Copy(replica.me));
         assert_eq!(found(Some(at(1)), 1, &other, Some(8)), waits, "the replica is old too");
         assert_eq!(found(Some(at(1)), 1, &replaced, None), Admission::Join);
+    }
+
+    #[test]
+    fn a_master_without_a_journal_joins_only_if_it_is_replaced() {
+        let (file, hardened) = (view("a", &[]), Rules::hardened());
+        let waits = Admission::Wait(Objection::OldData(file.me));
+        assert_eq!(file.admission_without_journal(&hardened, &[]), waits);
+        assert_eq!(file.admission_without_journal(&hardened, &[plain(&view("b", &[]))]), waits);
+        assert_eq!(file.admission_without_journal(&hardened, &[plain(&view("b", &REPLACED))]), Admission::Join);
+        assert_eq!(file.admission_without_journal(&Rules::redis_7_0(), &[]), Admission::Join);
+        assert_eq!(view("d", &[]).admission_without_journal(&hardened, &[]), Admission::Join, "a replica");
     }
 
     #[test]

@@ -115,6 +115,11 @@ pub enum InquiryEvent {
     },
     /// An operator has set `cluster-start-asks-peers no`. This takes the place of a round.
     Overruled,
+    /// The node has loaded its files or a copy of its replica. Until this event no journal counts as missing.
+    Loaded {
+        /// Whether the journal of an import is [missing](super::journal::Known::missing).
+        lacks_journal: bool,
+    },
 }
 
 /// What a node that starts knows of itself.
@@ -162,6 +167,9 @@ pub struct Inquiry {
     has_company: bool,
     /// How often no other node has answered.
     turn: usize,
+    /// Whether the loaded data lacks the keys of an import, and no operator has accepted that.
+    #[cfg_attr(feature = "serde", serde(default))]
+    lacks_journal: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -176,7 +184,7 @@ impl Inquiry {
     /// Returns the state of a node with this nodes.conf that has asked no peer yet.
     pub fn new(saved: Saved) -> Self {
         let (peers, earlier, asked) = Default::default();
-        Self { saved, peers, earlier, asked, waves: 0, has_company: false, turn: 0 }
+        Self { saved, peers, earlier, asked, waves: 0, has_company: false, turn: 0, lacks_journal: false }
     }
 
     /// The name of this node.
@@ -202,7 +210,11 @@ impl Inquiry {
             }
             InquiryEvent::Overruled => {
                 self.peers.clear();
-                self.has_company = true;
+                (self.has_company, self.lacks_journal) = (true, false);
+                return Vec::new();
+            }
+            InquiryEvent::Loaded { lacks_journal } => {
+                self.lacks_journal = lacks_journal;
                 return Vec::new();
             }
         }
@@ -254,7 +266,10 @@ impl Inquiry {
             is_late: own.is_late,
             has_company: self.has_company,
         };
-        let admission = self.saved.admission(rules, start, &heard, &busy);
+        let admission = match self.saved.admission(rules, start, &heard, &busy) {
+            Admission::Join if self.lacks_journal => self.saved.admission_without_journal(rules, &heard),
+            admission => admission,
+        };
         let is_awaited = |(Busy::Loading(at) | Busy::Silent(at)): &Busy| {
             let mut nodes = heard.iter().map(|it| it.view).chain([&self.saved]).flat_map(|view| &view.nodes);
             let is_named = |id| admission == Admission::Wait(Objection::NoAnswer(id));

@@ -3,13 +3,15 @@
 //! A node with snapshots does not save all its keys for a hand-over. It writes a *journal*, which has the
 //! moving slots as they are at the freeze. A start loads the snapshot, and then each journal that the snapshot
 //! [lacks](is_lacking). Such data was never the data at one offset, so no stream continues behind it
-//! ([`super::Event::LoadsJournal`]).
+//! ([`super::Event::LoadsJournal`]). Each snapshot says which imports it [covers](Covered), so a start notices
+//! a journal that is [missing](Known::missing).
 
 use super::lineage::{Lineage, Stream};
 use super::origin::{Origin, progress};
 use crate::migration::{Handover, JobName, Notice, Outcome, Role};
 use crate::state::NodeState;
 use crate::types::files::Progress;
+use crate::types::id::Epoch;
 use crate::types::slot::SlotSet;
 
 impl NodeState {
@@ -27,7 +29,23 @@ impl NodeState {
     /// Returns what a start with this state knows of the journals that it finds.
     pub fn known_journals(&self) -> Known {
         let jobs = self.handovers().iter().map(|it| it.terms().job).collect();
-        Known { jobs, has_peers: self.peers().len() > 1 }
+        let master = self.myself().master.unwrap_or(self.myself().id);
+        let is_served = |slot| self.owner(slot).is_some_and(|it| it.id == master);
+        let arrival = |it: &Handover| {
+            // Only a target whose whole shard has the import in its files proposes the move.
+            let epoch = it.outcome().or(it.accepted())?.epoch()?;
+            let is_needed = it.is_open() || it.terms().slots.iter().any(is_served);
+            is_needed.then(|| Arrival { job: it.terms().job, epoch, is_open: it.is_open() })
+        };
+        let imports = self.handovers().iter().filter(|it| it.side() == Some(Role::Target));
+        Known { jobs, has_peers: self.peers().len() > 1, arrivals: imports.filter_map(arrival).collect() }
+    }
+
+    /// Returns the imports that a snapshot covers if it begins now.
+    pub fn covered_imports(&self) -> Covered {
+        let moves = self.handovers().iter().filter_map(Handover::moved_at);
+        let frozen = self.handovers().iter().filter(|it| it.side() == Some(Role::Target) && it.is_open());
+        Covered { epoch: moves.fold(self.current_epoch, Epoch::max), jobs: frozen.map(|it| it.terms().job).collect() }
     }
 
     /// Whether a running node still needs the journal of a job, unless a snapshot [replaces](is_replaced) it.
@@ -66,6 +84,43 @@ impl NodeState {
 pub struct Known {
     jobs: Vec<JobName>,
     has_peers: bool,
+    arrivals: Vec<Arrival>,
+}
+
+/// An import whose slots the shard serves, or may be about to serve.
+#[derive(Clone, Debug)]
+struct Arrival {
+    job: JobName,
+    /// The epoch of the move.
+    epoch: Epoch,
+    /// Whether its record is open.
+    is_open: bool,
+}
+
+/// The imports of which a snapshot has all keys and writes. The default covers none, like no snapshot at all.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Covered {
+    /// It has each move up to this epoch. A move gets its epoch after its last write.
+    epoch: Epoch,
+    /// It also has these imports, whose last write had arrived.
+    jobs: Vec<JobName>,
+}
+
+impl Covered {
+    /// The field of an RDB file that has this.
+    pub const FIELD: &'static str = "slotproof-covers";
+
+    /// Returns the value of that field: the epoch, and the names of the jobs.
+    pub fn text(&self) -> String {
+        self.jobs.iter().fold(self.epoch.to_string(), |text, job| text + " " + job.as_str())
+    }
+
+    /// Reads the value of that field.
+    pub fn parse(text: &[u8]) -> Option<Self> {
+        let mut words = core::str::from_utf8(text).ok()?.split(' ');
+        let epoch = Epoch(words.next()?.parse().ok()?);
+        Some(Self { epoch, jobs: words.map(|job| JobName::parse(job.as_bytes())).collect::<Option<_>>()? })
+    }
 }
 
 impl Known {
@@ -79,6 +134,21 @@ impl Known {
     /// slots have moved, and nodes.conf may be older than the move.
     pub fn is_orphan(&self, job: &JobName) -> bool {
         !self.jobs.contains(job)
+    }
+
+    /// Returns an import whose keys are neither in the loaded snapshot nor in a journal. The snapshot has these
+    /// open `imports`. If it does not say what it has `covered`, nothing counts as missing.
+    pub fn missing(
+        &self,
+        covered: Option<&Covered>,
+        imports: &[Notice],
+        has_journal: impl Fn(&JobName) -> bool,
+    ) -> Option<JobName> {
+        let covered = covered?;
+        let is_lacking = |it: &&Arrival| it.epoch > covered.epoch && !covered.jobs.contains(&it.job);
+        // With an open record and no part of the import, a node asks for a second copy.
+        let is_trusted = |it: &&Arrival| !it.is_open || is_open(it.job, imports);
+        self.arrivals.iter().filter(is_lacking).filter(is_trusted).map(|it| it.job).find(|job| !has_journal(job))
     }
 }
 

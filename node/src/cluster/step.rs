@@ -66,6 +66,7 @@ impl Cluster {
         let name = self.core.me();
         let out = self.save_and_trace(server, step);
         let of_jobs = self.core.take_job_effects();
+        server.control.saves.journals.covered = Some(self.core.covered_imports());
         if self.core.me() != name {
             server.lineage_step(shard::Event::Named(self.core.me()));
         }

@@ -7,6 +7,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use slotproof_model::shard::journal::Covered;
 use tokio::sync::Notify;
 
 use super::appending::Requests;
@@ -401,12 +402,14 @@ impl Server<'_> {
         file.field("ctime", (unix_micros() / 1_000_000).to_string().as_bytes());
         file.field("used-mem", control.used_memory().to_string().as_bytes());
         let mut names = position.iter().map(|(name, _)| *name).chain(fields.iter().map(|(name, _)| *name));
-        if names.any(version::covers_field) || !control.moves.imports.is_empty() {
+        let covered = control.saves.journals.covered.as_ref();
+        if names.any(version::covers_field) || !control.moves.imports.is_empty() || covered.is_some() {
             file.field(version::FIELD, version::VERSION.to_string().as_bytes());
         }
         position.iter().for_each(|(name, value)| file.field(name, value));
         fields.iter().for_each(|(name, value)| file.field(name, value));
         control.moves.imports.iter().for_each(|notice| file.field(IMPORT_FIELD, &notice_text(notice)));
+        covered.iter().for_each(|covered| file.field(Covered::FIELD, covered.text().as_bytes()));
         self.start_snapshots(Form::Rdb(file), wake)
     }
 

@@ -16,13 +16,13 @@ use slotproof_model::{Progress, SlotSet, key_slot};
 use super::{DataFiles, FileWriter, Replacement, version};
 use crate::config::{Config, key};
 use crate::disk;
-use crate::engine::{Command, Flag, Server};
+use crate::engine::{Command, Control, Flag, Server};
 use crate::rdb::crc64;
 use crate::resp::{Args, write_request};
 pub(crate) use load::{load_found_journals, load_journals};
 
-/// A journal of version 1 has only the writes that follow a snapshot with the import.
-const VERSION: u64 = 2;
+/// A journal of version 1 has only the writes that follow a snapshot with the import. One of version 2 has no blocks.
+const VERSION: u64 = 3;
 /// The thread gets about this number of bytes at once.
 const PIECE: usize = 64 * 1024;
 /// The import of a target waits while more bytes than this are not written.
@@ -37,6 +37,10 @@ pub(crate) struct Journals {
     /// The imports whose journals this start may load.
     pub(crate) recorded: Vec<(JobName, SlotSet)>,
     pub(crate) known: journal::Known,
+    /// What a snapshot covers if it begins now. Only a cluster node says that.
+    pub(crate) covered: Option<journal::Covered>,
+    /// What the last loaded snapshot covers, if it says that. Absent if none was loaded.
+    pub(super) loaded: Option<Option<journal::Covered>>,
     pub(crate) files: BTreeMap<JobName, PathBuf>,
     /// Those that are being written.
     pub(crate) open: BTreeMap<JobName, Journal>,
@@ -57,6 +61,12 @@ impl Journals {
         let key = command.keys(request).next().filter(|_| command.has(Flag::IsRepeated));
         let Some(slot) = key.filter(|_| !command.has(Flag::IsShardPubSub)).map(key_slot) else { return };
         self.open.retain(|_, journal| !journal.slots.contains(slot) || journal.add(request));
+    }
+
+    /// Returns an import whose keys the loaded snapshot lacks, and that has no journal either.
+    pub(crate) fn missing(&self, imports: &[Notice]) -> Option<JobName> {
+        let covered = self.loaded.clone().unwrap_or_else(|| Some(journal::Covered::default()));
+        self.known.missing(covered.as_ref(), imports, |job| self.files.contains_key(job))
     }
 
     /// Returns the journals that a snapshot with these imports replaces, if it is written to `dbfilename`.
@@ -135,6 +145,15 @@ impl Journal {
             *crc = crc64(*crc, &piece);
             self.writer.write(piece);
         }
+    }
+}
+
+impl Control {
+    /// Returns the name of a journal that this start needs and has not found.
+    pub(crate) fn missing_journal(&self) -> Option<String> {
+        let has_snapshots = !self.config.yes(key::APPENDONLY) && self.has_snapshots();
+        let job = self.saves.journals.missing(&self.moves.imports).filter(|_| has_snapshots)?;
+        Some(format!("{}{job}", place(&self.config).1))
     }
 }
 

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use slotproof_model::SLOTS;
 use slotproof_model::migration::Notice;
+use slotproof_model::shard::journal::Covered;
 use slotproof_model::shard::{Event, FilePlace, Origin, Start};
 
 use crate::config::key;
@@ -80,6 +81,7 @@ pub struct RdbLoad {
     pub(crate) imports: Vec<Notice>,
     /// The slots of the master that has given this full copy.
     pub(crate) slots: Option<Vec<u8>>,
+    covered: Option<Covered>,
 }
 
 impl RdbLoad {
@@ -99,6 +101,7 @@ impl RdbLoad {
             start: None,
             imports: Vec::new(),
             slots: None,
+            covered: None,
         }
     }
 
@@ -146,6 +149,9 @@ impl RdbLoad {
                             "Streams with idempotent producers (XADD with IDMP) in the file: {streams}. Their \
                              entries are loaded, but this server refuses such requests of clients"
                         ));
+                    }
+                    if !self.rules.only_checks {
+                        server.control.saves.journals.loaded = Some(self.covered.take());
                     }
                     break LoadStep::Done;
                 }
@@ -222,6 +228,7 @@ impl RdbLoad {
                 server.lineage_step(Event::Loaded(FilePlace::Mark(Origin::parse(value).unwrap_or_default())));
             }
             _ if name == Start::FIELD.as_bytes() => self.start = Start::parse(value),
+            _ if name == Covered::FIELD.as_bytes() => self.covered = Covered::parse(value),
             _ if name == SLOTS_FIELD.as_bytes() => self.slots = Some(value.to_vec()),
             _ if name == IMPORT_FIELD.as_bytes() => {
                 self.imports.extend(parse_notice(value).filter(|_| self.imports.len() < usize::from(SLOTS)));

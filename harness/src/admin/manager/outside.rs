@@ -33,7 +33,7 @@ impl Outsider {
     pub(super) fn ask(peer: &mut Peer) -> Option<Self> {
         let info = Reading::of_info(peer).ok()?;
         let cause = match info.field("cluster_stays_out")? {
-            "old-backup" => Exclusion::OldBackup,
+            "old-backup" | "missing-journal" => Exclusion::OldBackup,
             "old-config" => Exclusion::OldConfig,
             _ => Exclusion::Other,
         };

@@ -134,6 +134,7 @@ impl Inquiry {
         if self.asked.is_some_and(|when| when.elapsed() > limit(Limit::Fresh)) {
             self.ask_after(Duration::ZERO, shared).await;
         }
+        let mut missing = self.note_missing_journal(None, shared);
         loop {
             let node_timeout = shared.borrow().control.config.int(key::CLUSTER_NODE_TIMEOUT).unsigned_abs();
             let is_late = begun.elapsed().as_millis() > Limit::Late.millis(node_timeout).into();
@@ -164,6 +165,16 @@ impl Inquiry {
                          I have copied its data, or it has replaced me"
                     ),
                 ),
+                Admission::Wait(Objection::OldData(who)) if *who == self.state.me() => (
+                    "missing-journal",
+                    format!(
+                        "The journal {} is missing. It has the keys of slots that a hand-over has given to me, and \
+                         my snapshot lacks them. I do not join the cluster before a replica has replaced me, or has \
+                         given me that data. If there is none, start me with that file. If these keys may be lost, \
+                         run `slotproof cluster fix`",
+                        missing.as_deref().unwrap_or_default()
+                    ),
+                ),
                 Admission::Wait(why) => explain(why, gap.as_ref(), &self.remarks),
             };
             let text =
@@ -187,8 +198,20 @@ impl Inquiry {
                 Admission::Copy(replica) => self.copy(&replica, shared).await?,
                 _ => false,
             };
+            if is_copied {
+                missing = self.note_missing_journal(missing.as_deref(), shared);
+            }
             self.ask_after(if is_copied { Duration::ZERO } else { limit(Limit::Pause) }, shared).await;
         }
+    }
+
+    /// Returns the name of a journal that the loaded data lacks. `before` is that of the data before it.
+    fn note_missing_journal(&mut self, before: Option<&str>, shared: &Shared) -> Option<String> {
+        let missing = shared.borrow().control.missing_journal();
+        if missing.is_some() || before.is_some() {
+            self.step(InquiryEvent::Loaded { lacks_journal: missing.is_some() });
+        }
+        missing
     }
 
     /// Replaces the data of this node by that of a replica that has answered. Returns whether that has

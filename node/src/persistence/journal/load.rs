@@ -44,7 +44,7 @@ pub(crate) async fn load_found_journals(shared: &Shared) -> Result<(), String> {
         let fatal = |why: String| {
             format!(
                 "Fatal error loading the journal {}: {why}. It has the keys of a hand-over. Let a replica take \
-                 over, or move the file away to start without them. Exiting.",
+                 over. To start without them, move the file away and set cluster-start-asks-peers no. Exiting.",
                 path.display()
             )
         };
