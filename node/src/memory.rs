@@ -18,6 +18,7 @@
 
 pub(crate) mod cells;
 pub(crate) mod defrag;
+mod pages;
 #[cfg_attr(not(all(target_os = "linux", target_env = "gnu")), path = "memory/no_release.rs")]
 pub(crate) mod release;
 

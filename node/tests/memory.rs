@@ -23,11 +23,30 @@ fn memory_returns_to_the_system_after_scattered_deletions_and_a_flush() {
     }
 }
 
+#[test]
+#[cfg_attr(all(target_os = "linux", target_env = "gnu"), ignore = "slow")]
+#[cfg_attr(not(all(target_os = "linux", target_env = "gnu")), ignore = "needs Linux with glibc")]
+fn activedefrag_stops_the_defragmentation_and_info_shows_it() {
+    let server = TestServer::start(&["--activedefrag", "no"]);
+    let mut client = server.client();
+    let fill = b"for n = 1, 40000 do redis.call('SET', n, string.rep('v', n % 600)) end \
+        redis.call('SET', 'long', string.rep('v', 2^22)) return 1";
+    let thin = b"for n = 1, 40000 do if n % 7 > 0 then redis.call('DEL', n) end end return 1";
+    assert_eq!([&fill[..], thin].map(|it| client.run_args(&[b"EVAL", it, b"0"])), [":1"; 2]);
+    let resident = info(&mut client, "used_memory_rss");
+    assert_eq!([client.run("DEL long"), client.run("MEMORY PURGE")], [":1", "+OK"]);
+    wait_for("the free pages are gone", || info(&mut client, "used_memory_rss") < resident - (1 << 21));
+    assert_eq!(["active_defrag_hits", "active_defrag_running"].map(|it| info(&mut client, it)), [0; 2]);
+    assert_eq!(client.run("CONFIG SET activedefrag yes"), "+OK");
+    wait_for("keys have moved", || info(&mut client, "active_defrag_hits") > 1000);
+    wait_for("it has ended", || info(&mut client, "active_defrag_running") == 0);
+}
+
 /// A master that frees millions of keys itself is silent for so long that its replica takes over.
 #[test]
 fn another_thread_frees_flushed_keys_and_the_reply_waits_for_it() {
     let folder = Folder::empty();
-    let server = folder.start("--enable-debug-command yes");
+    let server = folder.start("--enable-debug-command yes --lazyfree-lazy-user-flush no");
     let mut client = server.client();
     for (save, flush) in [("", "FLUSHALL"), ("", "FLUSHDB"), ("", "FLUSHALL SYNC"), ("3600 1", "FLUSHALL")] {
         assert_eq!(client.run_args(&[b"CONFIG", b"SET", b"save", save.as_bytes()]), "+OK");

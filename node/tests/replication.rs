@@ -350,7 +350,8 @@ fn a_replica_logs_in() {
 
 #[test]
 fn a_slow_replica_is_let_go_and_the_memory_comes_back() {
-    let master = start(&["--client-output-buffer-limit", "replica", "4mb", "0", "0"]);
+    let master =
+        start(&["--repl-backlog-size", "1mb", "--client-output-buffer-limit", "replica", "4mb", "0", "0"]);
     let mut ours = master.client();
     // The replica acknowledges the dump, and reads nothing.
     let _slow = master.played_replica();

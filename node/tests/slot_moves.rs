@@ -1,6 +1,7 @@
 //! Atomic migrations between real nodes: what clients see, and what arrives.
 
 mod bad_input;
+mod blocks;
 mod crashes;
 mod files;
 mod journals;

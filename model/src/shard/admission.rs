@@ -224,13 +224,17 @@ impl Saved {
     /// Decides for a node that could join, but whose data lacks the keys of an import. A master would serve their
     /// slots as empty, so it stays out unless it has been replaced.
     pub(super) fn admission_without_journal(&self, rules: &Rules, heard: &[Witness<'_>]) -> Admission {
-        let Some(me) = self.node(&self.me).filter(|_| rules.start_asks_peers && self.is_master(&self.me)) else {
+        let Some(me) = self.node(&self.me).filter(|_| rules.start_asks_peers && self.is_master(&self.me))
+        else {
             return Admission::Join;
         };
         let is_taken = |view: &Saved, slot| {
-            view.nodes.iter().any(|n| n.id != me.id && n.config_epoch > me.config_epoch && n.slots.contains(slot))
+            view.nodes
+                .iter()
+                .any(|n| n.id != me.id && n.config_epoch > me.config_epoch && n.slots.contains(slot))
         };
-        let is_replaced = is_voting(me) && heard.iter().any(|w| me.slots.iter().all(|it| is_taken(w.view, it)));
+        let is_replaced =
+            is_voting(me) && heard.iter().any(|w| me.slots.iter().all(|it| is_taken(w.view, it)));
         if is_replaced { Admission::Join } else { Admission::Wait(Objection::OldData(self.me)) }
     }
 
@@ -531,7 +535,10 @@ mod tests {
         let waits = Admission::Wait(Objection::OldData(file.me));
         assert_eq!(file.admission_without_journal(&hardened, &[]), waits);
         assert_eq!(file.admission_without_journal(&hardened, &[plain(&view("b", &[]))]), waits);
-        assert_eq!(file.admission_without_journal(&hardened, &[plain(&view("b", &REPLACED))]), Admission::Join);
+        assert_eq!(
+            file.admission_without_journal(&hardened, &[plain(&view("b", &REPLACED))]),
+            Admission::Join
+        );
         assert_eq!(file.admission_without_journal(&Rules::redis_7_0(), &[]), Admission::Join);
         assert_eq!(view("d", &[]).admission_without_journal(&hardened, &[]), Admission::Join, "a replica");
     }

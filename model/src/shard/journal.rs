@@ -45,7 +45,10 @@ impl NodeState {
     pub fn covered_imports(&self) -> Covered {
         let moves = self.handovers().iter().filter_map(Handover::moved_at);
         let frozen = self.handovers().iter().filter(|it| it.side() == Some(Role::Target) && it.is_open());
-        Covered { epoch: moves.fold(self.current_epoch, Epoch::max), jobs: frozen.map(|it| it.terms().job).collect() }
+        Covered {
+            epoch: moves.fold(self.current_epoch, Epoch::max),
+            jobs: frozen.map(|it| it.terms().job).collect(),
+        }
     }
 
     /// Whether a running node still needs the journal of a job, unless a snapshot [replaces](is_replaced) it.
@@ -148,7 +151,12 @@ impl Known {
         let is_lacking = |it: &&Arrival| it.epoch > covered.epoch && !covered.jobs.contains(&it.job);
         // With an open record and no part of the import, a node asks for a second copy.
         let is_trusted = |it: &&Arrival| !it.is_open || is_open(it.job, imports);
-        self.arrivals.iter().filter(is_lacking).filter(is_trusted).map(|it| it.job).find(|job| !has_journal(job))
+        self.arrivals
+            .iter()
+            .filter(is_lacking)
+            .filter(is_trusted)
+            .map(|it| it.job)
+            .find(|job| !has_journal(job))
     }
 }
 

@@ -14,6 +14,7 @@ use tokio::sync::Notify;
 use super::input::Input;
 use super::turn::Turn;
 use crate::config::key;
+use crate::data::{HashedKey, KeysAhead, KnownKey};
 use crate::engine::{Close, Offer, Place, Server, Session, Shared, Waiting, dispatch};
 use crate::io_threads::ClientStream;
 use crate::resp::{Args, Limits, Parser, Reply, keys_ahead};
@@ -55,6 +56,7 @@ async fn serve_requests(shared: &Shared, client: Place) {
         input: Input::default(),
         parser: Parser::default(),
         postponed: None,
+        first_key: KnownKey::NONE,
         has_woken_replicas: false,
         enqueue: None,
         is_parked: false,
@@ -70,6 +72,7 @@ pub(super) struct Connection {
     /// Shared, because replies that waited for the append-only file are sent from elsewhere.
     pub(super) stream: Rc<RefCell<ClientStream>>,
     pub(super) client: Place,
+    pub(super) first_key: KnownKey,
     /// Notified when another part of the server has something for the connection to do.
     wake: Arc<Notify>,
     input: Input,
@@ -206,7 +209,7 @@ impl Connection {
         server.control.command_end = None;
         let mut limits = Limits { max_bulk: server.control.limits.max_bulk, unauthenticated: false };
         // How many of the next requests have their keys in the processor's cache.
-        let mut prefetched = 0;
+        let (mut prefetched, mut ahead) = (0, KeysAhead::new());
         let has_threads = !server.control.io_threads.is_empty();
         let most = server.control.most_output(client);
         let mut reply = server.control.clients[client].outbox.lend();
@@ -229,7 +232,9 @@ impl Connection {
                 let keyspace = &server.data.dbs[db];
                 prefetched = match self.stream.borrow_mut().parsed(bytes.len()) {
                     Some(parsed) => keyspace.prefetch_hashed(parsed.keys()),
-                    None => keyspace.prefetch(keys_ahead(&bytes[..bytes.len().min(LOOK_AHEAD)])),
+                    None => keyspace.prefetch_hashed(
+                        ahead.fill(keys_ahead(&bytes[..bytes.len().min(LOOK_AHEAD)]), &self.first_key),
+                    ),
                 };
                 server.control.command_end = None;
             }
@@ -259,7 +264,15 @@ impl Connection {
                     // Eviction does not count as time of the command.
                     let starts_now = len <= SHORT_REQUEST && server.control.limits.max_memory == usize::MAX;
                     server.control.command_start = starts_now.then_some(now);
+                    let lent = match ahead.is_empty() {
+                        false => ahead.lend(args.get(1)),
+                        true => args
+                            .get(1)
+                            .filter(|_| len <= SHORT_REQUEST)
+                            .map(|key| HashedKey::new(key).lend(key)),
+                    };
                     let is_done = run_request(server, client, &mut reply, args);
+                    drop(lent);
                     server.control.command_start = None;
                     if !is_done {
                         (self.postponed, server.control.offer) = (Some(len), None);

@@ -114,7 +114,9 @@ impl Rounds {
         }
         let arrived = self.buffer.chunks(part).zip(&lens[..round.len()]).map(|(part, len)| &part[..*len]);
         if round.len() > 1 {
-            engine.data.dbs[0].prefetch(arrived.clone().filter_map(|bytes| keys_ahead(bytes).next()));
+            engine.data.dbs[0].prefetch_hashed(round.iter().zip(arrived.clone()).filter_map(
+                |(it, bytes)| Some(it.borrow_mut().first_key.replace(keys_ahead(bytes).next()?)),
+            ));
         }
         for (connection, bytes) in round.iter().zip(arrived).filter(|(_, bytes)| !bytes.is_empty()) {
             let connection = connection.borrow();

@@ -155,7 +155,7 @@ pub(super) fn pair_head(reply: &mut Reply) {
 
 /// The options of SCAN and similar commands.
 pub(super) struct ScanOptions<'a> {
-    pattern: Option<&'a [u8]>,
+    pub(super) pattern: Option<&'a [u8]>,
     pub(super) count: usize,
     /// The type that a value must have.
     pub(super) kind: Option<&'a [u8]>,

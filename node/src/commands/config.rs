@@ -56,6 +56,7 @@ fn resetstat(call: &mut Call<'_>) {
     call.control.scripts.evicted = 0;
     call.control.slot_loads.reset(|_| true);
     call.control.garbage.reset_stats();
+    (call.control.reclaiming.took, call.control.reclaiming.moved) = Default::default();
     (call.data.hits, call.data.misses) = (0, 0);
     call.data.dbs.iter_mut().for_each(|db| db.reset_stats());
     call.reply.ok();

@@ -3,7 +3,7 @@
 use super::collections::{ScanOptions, scan_cursor};
 use super::{Spec, help, text};
 use crate::config::key;
-use crate::data::{EventKind, Expiry, Overdue, StrRef, ValueRef, glob_match, has_expired};
+use crate::data::{EventKind, Expiry, Overdue, StrRef, ValueRef, glob_match, has_expired, pattern_slot};
 use crate::engine::Call;
 use crate::resp::parse_i64;
 
@@ -129,7 +129,7 @@ fn keys(call: &mut Call<'_>) {
     let found: Vec<&[u8]> = call
         .data
         .db()
-        .iter()
+        .iter_in(pattern_slot(pattern))
         .filter(|(key, _, expiry)| {
             expiry.is_none_or(|t| !has_expired(t, now)) && (all || glob_match(pattern, key))
         })
@@ -150,7 +150,8 @@ fn scan(call: &mut Call<'_>) {
     };
     let now = call.data.now_ms;
     let (mut found, mut expired): (Vec<Vec<u8>>, Vec<Vec<u8>>) = (Vec::new(), Vec::new());
-    let next = call.data.db().scan(cursor, options.count, |key, value, expiry| {
+    let only = options.pattern.and_then(pattern_slot);
+    let next = call.data.db().scan_in(only, cursor, options.count, |key, value, expiry| {
         let wanted = options.matches(key)
             && options.kind.is_none_or(|k| k.eq_ignore_ascii_case(value.type_name().as_bytes()));
         if wanted {

@@ -97,7 +97,7 @@ fn malloc_stats(call: &mut Call<'_>) {
 
 /// Starts to return free memory to the system. That goes on in steps after the reply.
 fn purge(call: &mut Call<'_>) {
-    call.control.purge.notify_one();
+    call.control.reclaiming.purge.notify_one();
     call.reply.ok();
 }
 

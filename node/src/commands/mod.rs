@@ -8,6 +8,7 @@ mod append_only;
 mod arguments;
 mod bitfield;
 mod bits;
+mod block;
 mod blocking;
 mod client;
 mod cluster;

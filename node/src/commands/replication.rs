@@ -9,7 +9,9 @@ use super::{Spec, text};
 use crate::config::key;
 use crate::engine::{Call, DumpContents, ReplyMode};
 use crate::replication::Backlog;
-use crate::replication::{FileWait, Link, NO_AOF, Replication, Report, backlog_size, named_node};
+use crate::replication::{
+    BLOCKS_CAPABILITY, FileWait, Link, NO_AOF, Replication, Report, backlog_size, named_node,
+};
 use crate::resp::parse_i64;
 
 /// The commands of this family.
@@ -181,6 +183,7 @@ fn replconf(call: &mut Call<'_>) {
             // Unknown capabilities are ignored.
             () if args.is(i, "capa") => {
                 call.session_mut().node = named_node(value).or(call.session().node);
+                call.session_mut().reads_blocks |= value == BLOCKS_CAPABILITY.as_bytes();
                 let handshake = &mut call.session_mut().handshake;
                 handshake.eof |= value.eq_ignore_ascii_case(b"eof");
                 handshake.psync2 |= value.eq_ignore_ascii_case(b"psync2");

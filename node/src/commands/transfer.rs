@@ -48,6 +48,9 @@ fn dump(call: &mut Call<'_>) {
 /// Checks the options, the key, the time and the payload in this order, as Redis does.
 fn restore(call: &mut Call<'_>) {
     let args = call.args;
+    if args.len() == 5 && args.is(4, "block") {
+        return super::block::restore(call);
+    }
     let (mut replace, mut absolute, mut idle, mut freq) = (false, false, None, None);
     let mut i = 4;
     while i < args.len() {

@@ -130,7 +130,7 @@ directives! {
     ACTIVE_DEFRAG_THRESHOLD_LOWER "active-defrag-threshold-lower" "" Int(0, 1000) "10" CHANGES IDLE;
     ACTIVE_DEFRAG_THRESHOLD_UPPER "active-defrag-threshold-upper" "" Int(0, 1000) "100" CHANGES IDLE;
     ACTIVE_EXPIRE_EFFORT "active-expire-effort" "" Int(1, 10) "1" CHANGES USED;
-    ACTIVEDEFRAG "activedefrag" "" YesNo "no" CHANGES IDLE;
+    ACTIVEDEFRAG "activedefrag" "" YesNo "yes" CHANGES USED;
     ACTIVEREHASHING "activerehashing" "" YesNo "yes" CHANGES IDLE;
     ALWAYS_SHOW_LOGO "always-show-logo" "" YesNo "no" FIXED IDLE;
     AOF_DISABLE_AUTO_GC "aof-disable-auto-gc" "" YesNo "no" CHANGES USED;
@@ -197,11 +197,11 @@ directives! {
     LATENCY_MONITOR_THRESHOLD "latency-monitor-threshold" "" Int(0, i64::MAX) "0" CHANGES USED;
     LATENCY_TRACKING "latency-tracking" "" YesNo "yes" CHANGES USED;
     LATENCY_TRACKING_INFO_PERCENTILES "latency-tracking-info-percentiles" "" List "50 99 99.9" CHANGES USED;
-    LAZYFREE_LAZY_EVICTION "lazyfree-lazy-eviction" "" YesNo "no" CHANGES USED;
-    LAZYFREE_LAZY_EXPIRE "lazyfree-lazy-expire" "" YesNo "no" CHANGES USED;
-    LAZYFREE_LAZY_SERVER_DEL "lazyfree-lazy-server-del" "" YesNo "no" CHANGES USED;
-    LAZYFREE_LAZY_USER_DEL "lazyfree-lazy-user-del" "" YesNo "no" CHANGES USED;
-    LAZYFREE_LAZY_USER_FLUSH "lazyfree-lazy-user-flush" "" YesNo "no" CHANGES USED;
+    LAZYFREE_LAZY_EVICTION "lazyfree-lazy-eviction" "" YesNo "yes" CHANGES USED;
+    LAZYFREE_LAZY_EXPIRE "lazyfree-lazy-expire" "" YesNo "yes" CHANGES USED;
+    LAZYFREE_LAZY_SERVER_DEL "lazyfree-lazy-server-del" "" YesNo "yes" CHANGES USED;
+    LAZYFREE_LAZY_USER_DEL "lazyfree-lazy-user-del" "" YesNo "yes" CHANGES USED;
+    LAZYFREE_LAZY_USER_FLUSH "lazyfree-lazy-user-flush" "" YesNo "yes" CHANGES USED;
     LFU_DECAY_TIME "lfu-decay-time" "" Int(0, i32::MAX as i64) "1" CHANGES USED;
     LFU_LOG_FACTOR "lfu-log-factor" "" Int(0, i32::MAX as i64) "10" CHANGES USED;
     LIST_COMPRESS_DEPTH "list-compress-depth" "" Int(0, i32::MAX as i64) "0" CHANGES IDLE;
@@ -234,7 +234,7 @@ directives! {
     RDB_SAVE_INCREMENTAL_FSYNC "rdb-save-incremental-fsync" "" YesNo "yes" CHANGES USED;
     RDBCHECKSUM "rdbchecksum" "" YesNo "yes" FIXED USED;
     RDBCOMPRESSION "rdbcompression" "" YesNo "yes" CHANGES USED;
-    REPL_BACKLOG_SIZE "repl-backlog-size" "" Memory(1, i64::MAX) "1048576" CHANGES USED;
+    REPL_BACKLOG_SIZE "repl-backlog-size" "" Memory(1, i64::MAX) "10485760" CHANGES USED;
     REPL_BACKLOG_TTL "repl-backlog-ttl" "" Int(0, i64::MAX) "3600" CHANGES USED;
     REPL_DISABLE_TCP_NODELAY "repl-disable-tcp-nodelay" "" YesNo "no" CHANGES USED;
     REPL_DISKLESS_LOAD "repl-diskless-load" "" Word(&["disabled", "on-empty-db", "swapdb"]) "disabled" CHANGES USED;
@@ -248,7 +248,7 @@ directives! {
     REPLICA_ANNOUNCED "replica-announced" "" YesNo "yes" CHANGES USED;
     REPLICA_IGNORE_DISK_WRITE_ERRORS "replica-ignore-disk-write-errors" "" YesNo "no" CHANGES IDLE;
     REPLICA_IGNORE_MAXMEMORY "replica-ignore-maxmemory" "slave-ignore-maxmemory" YesNo "yes" CHANGES USED;
-    REPLICA_LAZY_FLUSH "replica-lazy-flush" "slave-lazy-flush" YesNo "no" CHANGES IDLE;
+    REPLICA_LAZY_FLUSH "replica-lazy-flush" "slave-lazy-flush" YesNo "yes" CHANGES IDLE;
     REPLICA_PRIORITY "replica-priority" "slave-priority" Int(0, i32::MAX as i64) "100" CHANGES USED;
     REPLICA_READ_ONLY "replica-read-only" "slave-read-only" YesNo "yes" CHANGES USED;
     REPLICA_SERVE_STALE_DATA "replica-serve-stale-data" "slave-serve-stale-data" YesNo "yes" CHANGES USED;

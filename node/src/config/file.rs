@@ -326,7 +326,7 @@ mod tests {
     #[test]
     fn options_win_over_the_file() {
         let (config, warnings) = load(
-            &["-", "--port", "7001", "--save", "1", "2", "--save", "3 4", "--activedefrag", "yes"],
+            &["-", "--port", "7001", "--save", "1", "2", "--save", "3 4", "--list-compress-depth", "1"],
             "# comment\n  port 7000\r\nrequirepass \"a b\\x41\"\nsave 60 1\nsave 70 1\ndisable-thp yes\n",
         )
         .expect("a configuration");

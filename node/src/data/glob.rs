@@ -1,5 +1,7 @@
 //! Glob patterns, as KEYS, SCAN and CONFIG GET use them (util.c `stringmatchlen`).
 
+use slotproof_model::{Slot, hash_tag, key_slot};
+
 /// Returns whether `text` matches `pattern`, which may contain `*`, `?`, `[a-z]`, `[^a]`, and `\`
 /// before a literal.
 ///
@@ -31,6 +33,12 @@ pub fn glob_match(pattern: &[u8], text: &[u8]) -> bool {
             },
         }
     }
+}
+
+/// Returns the slot of all keys that match a pattern, if they have only one (cluster.c `patternHashSlot`).
+pub(crate) fn pattern_slot(pattern: &[u8]) -> Option<Slot> {
+    let literal = pattern.split(|byte| b"*?[\\".contains(byte)).next()?;
+    (literal.len() == pattern.len() || hash_tag(literal).len() < literal.len()).then(|| key_slot(literal))
 }
 
 /// Matches one byte with the pattern at `p`. Returns the position after the matched part of the
@@ -78,6 +86,22 @@ fn class(pattern: &[u8], mut p: usize, b: u8) -> Option<usize> {
 
 #[cfg(test)]
 mod tests {
+    crate::seeded::quickcheck! {
+        fn each_key_that_matches_is_in_the_slot_of_the_pattern(pattern: Vec<u8>, filler: Vec<u8>) -> bool {
+            let letters = |bytes: &[u8], of: &[u8]| Vec::from_iter(bytes.iter().take(6).map(|b| of[usize::from(*b) % of.len()]));
+            let (pattern, filler) = (letters(&pattern, b"a{{}}*"), letters(&filler, b"b{}"));
+            let key = pattern.split(|byte| *byte == b'*').collect::<Vec<_>>().join(&filler[..]);
+            glob_match(&pattern, &key) && super::pattern_slot(&pattern).is_none_or(|slot| slot == super::key_slot(&key))
+        }
+    }
+
+    #[test]
+    fn only_a_literal_hash_tag_gives_a_pattern_a_slot() {
+        let has_slot = |pattern: &str| super::pattern_slot(pattern.as_bytes()).is_some();
+        assert!(["a", "{a}*", "b:{a}:?"].into_iter().all(has_slot));
+        assert!(!["*", "*{a}", "{a*}", "{}*", "{}{a}*", "\\{a}", "[{]a}"].into_iter().any(has_slot));
+    }
+
     use super::glob_match;
 
     #[test]

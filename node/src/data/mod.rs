@@ -14,6 +14,7 @@
 //! | [`Keyspace::get_even_expired`] | no | is returned |
 
 mod awaited;
+mod bulk;
 mod census;
 pub(crate) mod containers;
 mod defrag;
@@ -31,6 +32,7 @@ mod snapshot;
 mod stale;
 mod types;
 mod usage;
+mod walks;
 mod watch;
 
 use std::sync::Arc;
@@ -38,6 +40,7 @@ use std::sync::Arc;
 use ahash::RandomState;
 use slotproof_model::{SLOTS, Slot, SlotSet, key_slot};
 
+pub(crate) use bulk::NewKey;
 pub use containers::element::Element;
 pub(crate) use defrag::DefragCursor;
 pub use events::{EventKind, Notices};
@@ -45,7 +48,9 @@ pub use eviction::{Candidates, Draw, Pick};
 pub(crate) use expiry::has_expired;
 pub use garbage::{Garbage, Lazy};
 pub use glob::glob_match;
+pub(crate) use glob::pattern_slot;
 pub use hashed_key::HashedKey;
+pub(crate) use hashed_key::{KeysAhead, KnownKey, slot_of};
 pub use random::{next_random, random, random_below};
 pub(crate) use set_aside::SetAside;
 pub use snapshot::large::{Outline, ValuePart};
@@ -360,8 +365,7 @@ impl Keyspace {
     /// Returns the slot and the hash of a key, and its place in the map of the slot. Deletes the
     /// key if it has expired, unless [`Overdue`] forbids it.
     fn find_or_expire(&mut self, key: &[u8], now: i64) -> Option<(Slot, u64, u32)> {
-        let slot = key_slot(key);
-        let hash = self.hasher.hash_one(key);
+        let (slot, hash) = self.locate(key);
         let at = self.slots.get(slot.index())?.find(hash, key)?;
         if self.is_expired(self.slots[slot.index()].record(at)?, now) {
             if self.overdue == Overdue::Dropped && !self.moving.keeps(slot) {
@@ -381,7 +385,7 @@ impl Keyspace {
 
     /// Like [`Keyspace::prefetch`], for keys that are hashed already.
     pub fn prefetch_hashed(&self, keys: impl Iterator<Item = HashedKey>) -> usize {
-        const AT_ONCE: usize = 64;
+        const AT_ONCE: usize = KeysAhead::MOST;
         let mut places = [HashedKey::default(); AT_ONCE];
         let mut count = 0;
         for (place, key) in places.iter_mut().zip(keys) {
@@ -460,8 +464,7 @@ impl Keyspace {
     /// Changes or removes the expiry of an existing key. A time in the past does not delete the
     /// key: the caller does that with [`Keyspace::delete_due`].
     pub fn set_expiry(&mut self, key: &[u8], expiry: Option<i64>, now: i64) {
-        let slot = key_slot(key);
-        let hash = self.hasher.hash_one(key);
+        let (slot, hash) = self.locate(key);
         if expiry.is_some() {
             self.expire_for_another(slot, now);
         }
@@ -495,8 +498,7 @@ impl Keyspace {
     }
 
     fn put(&mut self, key: &[u8], content: Content<'_>, expiry: Expiry, now: i64) {
-        let slot = key_slot(key);
-        let hash = self.hasher.hash_one(key);
+        let (slot, hash) = self.locate(key);
         if self.slots.is_empty() {
             self.slots.resize_with(usize::from(SLOTS), SlotMap::default);
         }
@@ -700,53 +702,6 @@ impl Keyspace {
         };
     }
 
-    /// Returns every key with its value and expiry, slot by slot, including expired keys. The keys
-    /// of an import are left out.
-    pub fn iter(&self) -> impl Iterator<Item = (&[u8], ValueRef<'_>, Option<i64>)> {
-        let slots = self.visible_slots().map(|slot| &self.slots[slot.index()]);
-        slots.flat_map(|map| map.newest_first().map(|r| (r.key(), r.value(), r.expires())))
-    }
-
-    /// Continues a scan at `cursor` (0 starts one). Calls `visit` for `count` keys, or for all that
-    /// are left. Returns the next cursor, or 0 at the end.
-    ///
-    /// A scan visits every key that exists from its start to its end, whatever is added, removed or
-    /// replaced meanwhile. It visits the slots in order, and the keys of a slot in the order of
-    /// their hashes. A cursor that no scan has returned does no harm.
-    pub fn scan(
-        &self,
-        cursor: u64,
-        count: usize,
-        mut visit: impl FnMut(&[u8], ValueRef<'_>, Option<i64>),
-    ) -> u64 {
-        let mut left = count.max(1);
-        let (first, mut from) = ((cursor >> 32) as usize, cursor as u32);
-        for slot in self.visible_slots().skip_while(|s| s.index() < first) {
-            if left == 0 {
-                return (slot.index() as u64) << 32;
-            }
-            let from = if slot.index() == first { std::mem::take(&mut from) } else { 0 };
-            let next = self.slots[slot.index()].scan(from, left, |r| {
-                visit(r.key(), r.value(), r.expires());
-                left = left.saturating_sub(1);
-            });
-            if let Some(next) = next {
-                return (slot.index() as u64) << 32 | u64::from(next);
-            }
-        }
-        0
-    }
-
-    fn visible_slots(&self) -> impl Iterator<Item = Slot> {
-        self.occupied.iter().filter(|slot| !self.moving.hides(*slot))
-    }
-
-    /// Returns the key that the number `random` selects. Each key has an equal chance.
-    pub fn some_key(&self, random: u64) -> Option<&[u8]> {
-        let (slot, nth) = self.census.find((random as usize).checked_rem(self.visible_len())?)?;
-        self.slots[slot.index()].record(nth as u32).map(Record::key)
-    }
-
     /// Deletes expired keys, at most `limit` of them, and returns their number. The next call
     /// continues where this one stopped. A slot without expired keys costs one comparison.
     pub fn expire_cycle(&mut self, now: i64, limit: usize) -> usize {
@@ -791,11 +746,16 @@ impl Keyspace {
     }
 
     fn record(&self, key: &[u8]) -> Option<&Record> {
-        let map = self.slots.get(key_slot(key).index())?;
-        if map.len() == 0 {
-            return None;
-        }
-        map.record(map.find(self.hasher.hash_one(key), key)?)
+        let (slot, hash) = self.locate(key);
+        let map = self.slots.get(slot.index())?;
+        map.record(map.find(hash, key)?)
+    }
+
+    /// Returns the slot and the hash of a key.
+    #[inline]
+    fn locate(&self, key: &[u8]) -> (Slot, u64) {
+        let hashed = HashedKey::with(&self.hasher, key);
+        (hashed.slot(), hashed.hash)
     }
 
     /// Deletes an expired key.

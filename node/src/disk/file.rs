@@ -6,7 +6,7 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
 use std::time::SystemTime;
 
-use super::{Operation, watched};
+use super::{Operation, count_sync, watched};
 
 /// Wraps [`fs::File`], and has its methods. It never gives the descriptor away.
 #[derive(Debug)]
@@ -42,11 +42,11 @@ impl File {
     }
 
     pub(crate) fn sync_all(&self) -> io::Result<()> {
-        watched(&|| Operation::Sync(self.inode()), || self.0.sync_all())
+        watched(&|| Operation::Sync(self.inode()), || self.0.sync_all()).inspect(|()| count_sync())
     }
 
     pub(crate) fn sync_data(&self) -> io::Result<()> {
-        watched(&|| Operation::Sync(self.inode()), || self.0.sync_data())
+        watched(&|| Operation::Sync(self.inode()), || self.0.sync_data()).inspect(|()| count_sync())
     }
 
     pub(crate) fn set_permissions(&self, permissions: Permissions) -> io::Result<()> {
@@ -67,6 +67,12 @@ impl File {
 
     pub(crate) fn try_lock(&self) -> Result<(), TryLockError> {
         self.0.try_lock()
+    }
+
+    /// Tells the system that it need not keep the part of the file in memory that is on disk.
+    pub(crate) fn leave_cache(&self) {
+        #[cfg(target_os = "linux")]
+        let _ = rustix::fs::fadvise(&self.0, 0, None, rustix::fs::Advice::DontNeed);
     }
 
     fn inode(&self) -> u64 {

@@ -10,6 +10,7 @@ mod watcher;
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
 use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Once, OnceLock};
 
 use rustix::io::Errno;
@@ -21,6 +22,17 @@ pub(crate) use watcher::{boot_number, note_sent};
 
 /// The warning about the first directory that could not be synced.
 static UNSYNCED: OnceLock<String> = OnceLock::new();
+
+static SYNCS: AtomicU64 = AtomicU64::new(0);
+
+fn count_sync() {
+    SYNCS.fetch_add(1, Ordering::Relaxed);
+}
+
+/// Returns how many fsyncs of files and directories have succeeded in this process.
+pub(crate) fn syncs() -> u64 {
+    SYNCS.load(Ordering::Relaxed)
+}
 
 /// Whether an error means that there is no room for a write.
 pub(crate) fn is_full(error: &io::Error) -> bool {

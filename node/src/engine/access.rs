@@ -93,6 +93,10 @@ impl Session {
         check(user, &Needs { command, args, db: self.db })
     }
 
+    pub(crate) fn has_all_rights(&self) -> bool {
+        self.user.as_ref().is_none_or(|user| user.has_all_rights)
+    }
+
     /// Returns the name of its user.
     pub(crate) fn user_name(&self) -> &[u8] {
         self.user.as_ref().map_or(DEFAULT, |user| &user.name)

@@ -554,7 +554,7 @@ pub(super) fn route(
         asking: session.asking || command.has(Flag::Asking),
         readonly: session.readonly,
     };
-    let slot_of = |key: &&[u8]| key_slot(key);
+    let slot_of = |key: &&[u8]| crate::data::slot_of(key);
     let exists = |key: &&[u8]| db.exists(key, now);
     match &session.multi {
         Some(multi) if command.has(Flag::IsExec) => {

@@ -215,8 +215,7 @@ pub struct Control {
     pub(crate) limits: CachedLimits,
     /// The memory that all clients take, in bytes.
     pub(crate) clients_memory: usize,
-    /// Notified by MEMORY PURGE.
-    pub(crate) purge: Rc<Notify>,
+    pub(crate) reclaiming: reclaim::Reclaiming,
     /// A reading of the clock that the next command takes as its start.
     pub(crate) command_start: Option<Instant>,
     /// When the last command ended, unless other work has followed it.
@@ -567,7 +566,7 @@ impl Engine {
             stop: Rc::new(Notify::new()),
             limits: CachedLimits::default(),
             clients_memory: 0,
-            purge: Rc::default(),
+            reclaiming: reclaim::Reclaiming::default(),
             command_start: None,
             command_end: None,
             turn: None,

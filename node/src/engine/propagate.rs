@@ -116,6 +116,8 @@ pub struct Propagation {
     requests: u64,
     /// What the running command propagates instead of its own request.
     instead: Vec<EncodedRequest>,
+    /// If the running command stores a block: the requests for its keys, and whether replicas get the block.
+    block: Option<(Vec<u8>, bool)>,
     /// Who gets the writes of the running script.
     audience: Audience,
 }
@@ -193,6 +195,16 @@ impl Propagation {
         if self.is_read() {
             self.instead.push(EncodedRequest::new(&Vec::from_iter(request)));
         }
+    }
+
+    /// Whether a reader needs the keys of a block as single requests.
+    pub(crate) fn needs_plain_form(&self, replicas_take_blocks: bool) -> bool {
+        self.for_file || self.for_replicas && !replicas_take_blocks
+    }
+
+    /// Notes that the running command stores a block. All readers that do not get it get the `plain` requests.
+    pub(crate) fn as_block(&mut self, plain: Vec<u8>, for_replicas: bool) {
+        self.block = self.is_read().then_some((plain, for_replicas));
     }
 
     /// Sets which readers get the writes of the running script.
@@ -350,6 +362,9 @@ impl Server<'_> {
                 writes.for_replicas().for_each(|piece| self.feed_replicas(piece.into()));
             }
             self.control.propagation.give_back(writes);
+            if self.control.replication.master().is_none() {
+                self.note_blocks();
+            }
         }
     }
 
@@ -403,7 +418,18 @@ impl Server<'_> {
         // A target needs each write, whatever readers a script has chosen.
         let key = if propagation.for_exports { command.keys(args).next() } else { None };
         let mut forward = |request: Args<'_>| key.inspect(|key| moves.forward(key, request, is_part));
-        if !instead.is_empty() {
+        if let Some((plain, is_for_replicas)) = propagation.block.take() {
+            // No export has the slot of an import.
+            let (db, has_file) = (self.data.selected, propagation.for_file);
+            let only =
+                |reader| if is_for_replicas && has_file { Audience::Only(reader) } else { Audience::All };
+            if !plain.is_empty() {
+                propagation.record(only(Reader::File), db, |writes| writes.bytes.extend_from_slice(&plain));
+            }
+            if is_for_replicas {
+                propagation.record(only(Reader::Replicas), db, |writes| writes.push(args));
+            }
+        } else if !instead.is_empty() {
             for request in instead {
                 forward(request.args());
                 propagation

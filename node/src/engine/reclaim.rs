@@ -1,16 +1,18 @@
 //! Returns unused memory to the system, whatever has freed it.
 //!
 //! The *waste* is the resident memory that is not in use. When it has grown, free pages are released.
-//! If much waste is left, the data is defragmented. Clients are served between the steps of both.
+//! If much waste is left, the data is defragmented (`activedefrag`). Clients are served between the steps of both.
 
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
-use super::Shared;
+use super::{Data, Engine, Shared};
+use crate::config::key;
 use crate::data::DefragCursor;
-use crate::memory::{self, release::Release};
+use crate::memory::{self, defrag, release::Release};
 
 /// The time between two measurements.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -22,13 +24,41 @@ const LEAST_WASTE: usize = 1 << 20;
 /// A run is followed by a rest of this many times its work, unless half of the memory in use is freed.
 const REST: u32 = 10;
 
+/// What commands know of this work.
+#[derive(Debug, Default)]
+pub(crate) struct Reclaiming {
+    /// Notified by MEMORY PURGE.
+    pub(crate) purge: Rc<Notify>,
+    /// When the running defragmentation began.
+    pub(crate) since: Option<Instant>,
+    /// How long those that have ended took, and how many allocations have moved.
+    pub(crate) took: Duration,
+    pub(crate) moved: u64,
+}
+
+impl Reclaiming {
+    /// Returns for how long the running defragmentation has lasted.
+    pub(crate) fn running_for(&self) -> Duration {
+        self.since.map_or(Duration::ZERO, |since| since.elapsed())
+    }
+
+    fn end(&mut self) {
+        (self.took, self.since) = (self.took + self.running_for(), None);
+    }
+}
+
 /// Watches the memory for as long as the server runs.
 pub(crate) async fn reclaim(shared: Shared) {
-    let purge = Rc::clone(&shared.borrow().control.purge);
-    let mut trigger = Trigger::default();
+    let purge = Rc::clone(&shared.borrow().control.reclaiming.purge);
+    let (mut trigger, mut defragmented) = (Trigger::default(), true);
     loop {
         let is_asked = timeout(INTERVAL, purge.notified()).await.is_ok();
         let Some(before) = Sizes::measure(&shared) else { continue };
+        let defragments = shared.borrow().control.config.yes(key::ACTIVEDEFRAG);
+        if !std::mem::replace(&mut defragmented, defragments) && defragments {
+            // The waste that the last run has left may go now.
+            trigger = Trigger::default();
+        }
         if trigger.is_due(before) || is_asked {
             let mut run = Run { shared: &shared, work: Duration::ZERO, most_used: before.used };
             if let Some(after) = run.complete().await {
@@ -103,11 +133,13 @@ impl Run<'_> {
     async fn complete(&mut self) -> Option<Sizes> {
         let mut sizes = self.release().await?;
         let mut pays = sizes.waste > (2 * LEAST_WASTE).max(sizes.used / 2);
-        while pays {
+        while pays && self.shared.borrow().control.config.yes(key::ACTIVEDEFRAG) {
+            self.shared.borrow_mut().control.reclaiming.since = Some(Instant::now());
             // After one pass over small values, most gaps are still smaller than a page.
             for _ in 0..3 {
                 self.defragment().await;
             }
+            self.shared.borrow_mut().control.reclaiming.end();
             let before = std::mem::replace(&mut sizes, self.release().await?);
             pays = sizes.waste > 2 * sizes.tolerance() && sizes.waste < before.waste / 8 * 7;
         }
@@ -123,10 +155,14 @@ impl Run<'_> {
     async fn defragment(&mut self) {
         let (shared, mut db, mut cursor) = (self.shared, 0, DefragCursor::default());
         self.in_turns(|| {
-            let dbs = &mut shared.borrow_mut().data.dbs;
+            let Engine { data: Data { dbs, .. }, control } = &mut *shared.borrow_mut();
+            if !control.config.yes(key::ACTIVEDEFRAG) {
+                return false;
+            }
             if !dbs[db].defrag_step(&mut cursor) {
                 (db, cursor) = (db + 1, DefragCursor::default());
             }
+            control.reclaiming.moved += defrag::take_moved();
             db < dbs.len()
         })
         .await;

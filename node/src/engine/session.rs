@@ -194,6 +194,8 @@ pub struct Session {
     pub(crate) dialect: crate::rdb::Dialect,
     /// The cluster node as which it has named itself with REPLCONF.
     pub(crate) node: Option<slotproof_model::NodeId>,
+    /// Whether it has said with REPLCONF that it reads blocks of keys.
+    pub(crate) reads_blocks: bool,
     /// Present if it is a replica, or takes a dump.
     pub replica: Option<Box<Replica>>,
     /// Present if it is the source of an import.
@@ -276,6 +278,7 @@ impl Session {
             handshake: Handshake::default(),
             dialect: crate::rdb::Dialect::default(),
             node: None,
+            reads_blocks: false,
             replica: None,
             inflow: None,
             last_write: Some(0),

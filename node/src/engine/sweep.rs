@@ -25,9 +25,13 @@ pub(crate) async fn sweep(shared: Shared) {
                 let mut engine = shared.borrow_mut();
                 let mut server = engine.server();
                 server.tick();
-                (server.free_left_keys() | server.is_short_of_room(), server.expire_some(since.elapsed()))
+                let evicts = server.free_left_keys() | server.is_short_of_room();
+                // A look at all slots takes as long as freeing a hundred keys.
+                let looks = !evicts || since.elapsed() >= PAUSE;
+                let expires = looks && server.expire_some(since.elapsed());
+                since = if looks { Instant::now() } else { since };
+                (evicts, expires)
             };
-            since = Instant::now();
             match (evicts, expires) {
                 (true, _) => tokio::task::yield_now().await,
                 (false, true) => tokio::time::sleep(PAUSE).await,

@@ -4,6 +4,7 @@
 //! into the smallest gap that fits, and the old place joins the two gaps beside it. So each pass over
 //! all data leaves fewer and larger gaps. A move changes no capacity, and so not the memory in use.
 
+use std::cell::Cell;
 use std::collections::VecDeque;
 use std::hint::black_box;
 use std::mem::MaybeUninit;
@@ -11,6 +12,21 @@ use std::sync::Arc;
 
 /// A larger allocation stays, because it shares few of its pages. In bytes.
 pub(crate) const LARGEST: usize = 64 * 1024;
+
+thread_local! {
+    static MOVED: Cell<u64> = const { Cell::new(0) };
+}
+
+/// Counts the new place of an allocation.
+pub(crate) fn counted<T>(new: T) -> T {
+    MOVED.set(MOVED.get() + 1);
+    new
+}
+
+/// Returns how many allocations this thread has moved since the last call.
+pub(crate) fn take_moved() -> u64 {
+    MOVED.take()
+}
 
 /// Data that can move its allocations, a few at a time.
 pub(crate) trait Defrag {
@@ -43,7 +59,7 @@ pub(crate) fn in_gap<T>(size: usize, allocate: impl FnOnce() -> T) -> T {
     /// This also fills a larger cache, and small values end up closer together.
     const PLACES: usize = 16;
     if size > LARGEST_CACHED {
-        return allocate();
+        return counted(allocate());
     }
     // New places cannot always refill the cache: a gap that is too small to split has another size.
     let place = |()| Vec::<u8>::with_capacity(size);
@@ -51,7 +67,7 @@ pub(crate) fn in_gap<T>(size: usize, allocate: impl FnOnce() -> T) -> T {
     let new = black_box(allocate());
     drop(cached);
     black_box([(); PLACES].map(place));
-    new
+    counted(new)
 }
 
 /// Replaces the owner of one allocation of `size` bytes by a copy.

@@ -3,6 +3,8 @@
 //! The file shows the databases at one moment (see [`crate::data::SnapshotSink`]). Only two things
 //! wait in memory: the next piece, and data that had to be copied early because it was about to
 //! change. If they take more than `most` bytes, the dump ends.
+//!
+//! The server only encodes the keys. Another thread compresses them and computes the checksum ([`Sealer`]).
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -11,12 +13,13 @@ use slotproof_model::shard::journal::Covered;
 use tokio::sync::Notify;
 
 use super::appending::Requests;
+use super::scheduling::ShortSlices;
 use crate::config::key;
 use crate::data::{Outline, Progress, SetAside, SnapshotSink, UseNote, ValuePart, ValueRef};
 use crate::engine::{REDIS_VERSION, Server, notice_request, notice_text};
 use crate::observe::unix_micros;
 use crate::persistence::version;
-use crate::rdb::{Dialect, IMPORT_FIELD, RdbFile};
+use crate::rdb::{Dialect, IMPORT_FIELD, Piece, RdbFile, Sealer};
 
 /// A piece has about this number of bytes at most.
 pub(crate) const PIECE: usize = 64 * 1024;
@@ -39,6 +42,7 @@ pub struct Dump {
     left: Vec<usize>,
     /// How many keys there were when it began.
     total: u64,
+    _slices: ShortSlices,
 }
 
 /// The result of one step of a dump.
@@ -52,7 +56,23 @@ pub enum DumpStep {
     Lost,
 }
 
+/// Like [`DumpStep`], for a dump whose pieces a [`Sealer`] gets.
+pub(crate) enum RawStep {
+    /// More follows. The piece is absent while it is not worth a thread's time.
+    More(Option<Piece>),
+    Done(Piece),
+    Lost,
+}
+
 impl Dump {
+    /// Leaves the compression and the checksum to the result. The pieces then come from [`Server::encode_dump`].
+    pub(crate) fn seal_later(&self) -> Sealer {
+        match &mut lock(&self.output).file {
+            Form::Rdb(file) => file.seal_later(),
+            Form::Requests(_) => Sealer::default(),
+        }
+    }
+
     /// Returns how many bytes wait in memory: those that are ready and not taken yet, and those that
     /// were copied early.
     pub fn ready(&self) -> usize {
@@ -213,6 +233,13 @@ impl Form {
             Self::Requests(file) => file.take(),
         }
     }
+
+    fn take_piece(&mut self) -> Piece {
+        match self {
+            Self::Rdb(file) => file.take_piece(PIECE + PIECE / 4),
+            Self::Requests(file) => file.take().into(),
+        }
+    }
 }
 
 /// The bytes that are ready, and their limits.
@@ -233,6 +260,8 @@ struct Output {
     /// When the last piece was taken, and when the next one has to end.
     taken: Instant,
     until: Instant,
+    /// How many bytes were ready when the clock last showed that there was time left.
+    looked: usize,
     /// Whether the next piece is being written. Otherwise a key is written because it is about to
     /// change.
     asked: bool,
@@ -280,10 +309,11 @@ impl Output {
         self.aside.resize(self.file.memory() + self.kept);
     }
 
-    fn take(&mut self) -> Vec<u8> {
+    /// Ends a turn, and lets `take` get its result.
+    fn end_turn<T>(&mut self, take: impl FnOnce(&mut Form) -> T) -> T {
         (self.asked, self.taken) = (false, Instant::now());
         self.taken_keys = self.keys;
-        let piece = self.file.take();
+        let piece = take(&mut self.file);
         self.weigh();
         piece
     }
@@ -357,10 +387,18 @@ impl SnapshotSink for Database {
     }
 
     fn is_full(&self) -> bool {
-        let output = lock(&self.output);
-        output.file.ready() >= PIECE
-            || output.keys - output.taken_keys >= output.piece_keys
-            || Instant::now() >= output.until
+        /// A reading of the clock takes longer than a small key, so it comes once in this number of bytes.
+        const BETWEEN_LOOKS: usize = 2048;
+        let mut output = lock(&self.output);
+        let ready = output.file.ready();
+        let looks = ready.abs_diff(output.looked) >= BETWEEN_LOOKS || output.file.is_within_value();
+        if looks && Instant::now() >= output.until {
+            return true;
+        }
+        if looks {
+            output.looked = ready;
+        }
+        ready >= PIECE || output.keys - output.taken_keys >= output.piece_keys
     }
 
     fn is_cut(&self) -> bool {
@@ -434,6 +472,7 @@ impl Server<'_> {
             piece_keys: u64::MAX,
             taken: Instant::now(),
             until: Instant::now(),
+            looked: 0,
             asked: false,
             copied: 0,
             kept: 0,
@@ -453,11 +492,32 @@ impl Server<'_> {
             let to = Database { number, output: Arc::clone(&output) };
             db.start_snapshot(id, Arc::new(Mutex::new(to)), began);
         }
-        Dump { id, output, left, total }
+        Dump { id, output, left, total, _slices: ShortSlices::new() }
     }
 
     /// Writes the next piece of a dump.
     pub fn go_on_with_dump(&mut self, dump: &mut Dump) -> DumpStep {
+        match self.take_turn(dump) {
+            Progress::More => DumpStep::More(lock(&dump.output).end_turn(Form::take)),
+            Progress::Done => DumpStep::Done(lock(&dump.output).end_turn(Form::take)),
+            Progress::Lost => DumpStep::Lost,
+        }
+    }
+
+    /// Like [`Server::go_on_with_dump`], after [`Dump::seal_later`].
+    pub(crate) fn encode_dump(&mut self, dump: &mut Dump) -> RawStep {
+        let progress = self.take_turn(dump);
+        let mut output = lock(&dump.output);
+        let is_due = output.file.ready() >= PIECE || output.piece_keys != u64::MAX;
+        match progress {
+            Progress::More => RawStep::More(output.end_turn(|file| is_due.then(|| file.take_piece()))),
+            Progress::Done => RawStep::Done(output.end_turn(Form::take_piece)),
+            Progress::Lost => RawStep::Lost,
+        }
+    }
+
+    /// Writes keys for one turn.
+    fn take_turn(&mut self, dump: &mut Dump) -> Progress {
         {
             let mut output = lock(&dump.output);
             let now = Instant::now();
@@ -471,20 +531,20 @@ impl Server<'_> {
             let number = Some(number).filter(has).or_else(|| (0..self.data.dbs.len()).find(has));
             let progress = number.map(|number| self.data.dbs[number].go_on_with_snapshot(dump.id));
             match progress.unwrap_or(Progress::Lost) {
-                Progress::More => return DumpStep::More(lock(&dump.output).take()),
+                Progress::More => return Progress::More,
                 Progress::Done => drop(dump.left.pop()),
                 Progress::Lost => {
                     self.end_dump(dump);
-                    return DumpStep::Lost;
+                    return Progress::Lost;
                 }
             }
         }
         let mut output = lock(&dump.output);
         if output.file.ready() > PIECE {
-            return DumpStep::More(output.take());
+            return Progress::More;
         }
         output.file.finish();
-        DumpStep::Done(output.take())
+        Progress::Done
     }
 
     /// Ends a dump before it is done.

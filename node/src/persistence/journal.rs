@@ -167,6 +167,7 @@ impl Server<'_> {
         let file =
             Replacement { temporary, path: path.clone(), incremental_fsync: true, turn: Arc::default() };
         if let Ok(writer) = FileWriter::start(file, &self.control.garbage) {
+            writer.leave_cache();
             let journals = &mut self.control.saves.journals;
             journals.files.insert(job, path.clone());
             journals

@@ -18,12 +18,15 @@ pub(crate) mod rdb_load;
 mod reading;
 mod reload;
 pub(crate) mod saving;
+mod scheduling;
+mod sealing;
 pub(crate) mod version;
 mod writing;
 
 pub use appending::Aof;
 pub(crate) use appending::{Requests, RewriteOutcome, load_aof, load_aof_parts, write_gathered};
 pub(crate) use barrier::{Barrier, DataFiles, Waiter};
+pub(crate) use dump::RawStep;
 pub use dump::{Dump, DumpStep};
 pub(crate) use journal::{Journals, load_found_journals, load_journals};
 pub(crate) use loading::{LOADING, load_at_start};
@@ -33,6 +36,7 @@ pub use rdb_load::{LoadRules, LoadStep, Loaded, RdbLoad, StreamPosition};
 pub use reading::FileReader;
 pub(crate) use reload::ReloadRules;
 pub use saving::{SaveReport, Saves};
+pub(crate) use sealing::Sealing;
 pub use writing::{FileWriter, Replacement, WriteError};
 
 use crate::data::{Garbage, ValueRef};

@@ -11,7 +11,8 @@ use slotproof_model::shard::journal::Covered;
 use slotproof_model::shard::{Event, FilePlace, Origin, Start};
 
 use crate::config::key;
-use crate::data::{Expiry, Overdue, UseNote, has_expired};
+use crate::data::containers::record::Content;
+use crate::data::{HashedKey, NewKey, Overdue, has_expired};
 use crate::engine::{Server, parse_notice};
 use crate::observe::{Level, unix_micros};
 use crate::persistence::version;
@@ -133,7 +134,11 @@ impl RdbLoad {
         let mut owed = Duration::ZERO;
         let step = loop {
             let offset = self.reader.offset();
-            let Some(item) = self.reader.read_item()? else { break LoadStep::NeedsInput };
+            let item = match delay.is_zero() && self.load_small_keys(server)? {
+                true => Some(Item::Slice),
+                false => self.reader.read_item()?,
+            };
+            let Some(item) = item else { break LoadStep::NeedsInput };
             match item {
                 Item::Field { name, value } if *name == *version::FIELD.as_bytes() => {
                     version::check(&value).map_err(|later| BadFile { offset, why: later.to_string() })?;
@@ -184,6 +189,23 @@ impl RdbLoad {
         }
         server.control.last_load = self.loaded;
         Ok(step)
+    }
+
+    /// Loads the small keys that come next. Returns whether there were any.
+    fn load_small_keys(&mut self, server: &mut Server<'_>) -> Result<bool, BadFile> {
+        let (db, keys, ends) = self.reader.small_keys();
+        if let Some(db) = server.data.dbs.get_mut(db).filter(|_| !self.rules.only_checks) {
+            db.reserve(&keys);
+        }
+        let (first, mut len) = (self.reader.offset(), 0);
+        for (key, end) in keys.into_iter().zip(ends) {
+            let bad = |why| BadFile { offset: first + len as u64, why };
+            server.load_key(db, key, &mut self.loaded, self.rules).map_err(bad)?;
+            server.control.require_offline_room().map_err(bad)?;
+            len = end;
+        }
+        self.reader.consume(len);
+        Ok(len > 0)
     }
 
     fn skip(&mut self, server: &Server<'_>, key: &[u8]) {
@@ -299,35 +321,40 @@ impl Server<'_> {
             let loaded = self.load_library(text, rules.replaces, true);
             return loaded.map(drop).map_err(|e| format!("Failed creating the library: {e}"));
         }
-        let Item::Key { db: number, key, value, expiry, used } = item else { return Ok(()) };
+        let Item::Key { db, key, value, expiry, used } = item else { return Ok(()) };
+        let (hashed, content) = (HashedKey::new(&key), Content::Value(value));
+        self.load_key(db, NewKey { key: key.into(), hashed, content, expiry, used }, loaded, rules)
+    }
+
+    #[inline]
+    fn load_key(
+        &mut self,
+        number: usize,
+        new: NewKey<'_>,
+        loaded: &mut Loaded,
+        rules: LoadRules,
+    ) -> Result<(), String> {
         let (now, databases) = (self.data.now_ms, self.data.dbs.len());
         let Some(db) = self.data.dbs.get_mut(number) else {
             return Err(format!("The file has keys of database {number}, and there are only {databases}"));
         };
-        if rules.only_checks {
-            self.control.garbage.throw(value, true);
-            return Ok(());
-        }
-        if expiry.is_some_and(|when| has_expired(when, now)) && db.overdue() == Overdue::Dropped {
-            if rules.resumes_stream {
+        let is_overdue =
+            new.expiry.is_some_and(|when| has_expired(when, now)) && db.overdue() == Overdue::Dropped;
+        if rules.only_checks || is_overdue {
+            if !rules.only_checks && rules.resumes_stream {
                 // Replicas that continue with the stream may have this key, so they need a DEL.
-                self.propagate_dropped_key(number, &key);
+                self.propagate_dropped_key(number, &new.key);
             }
-            self.control.garbage.throw(value, true);
-            loaded.expired += 1;
+            if let Content::Value(value) = new.content {
+                self.control.garbage.throw(value, true);
+            }
+            loaded.expired += u64::from(!rules.only_checks);
             return Ok(());
         }
-        if !rules.replaces && db.get_even_expired(&key).is_some() {
-            return Err(format!("The key '{}' stands twice in the file", key.escape_ascii()));
+        if !rules.replaces && db.has(&new) {
+            return Err(format!("The key '{}' stands twice in the file", new.key.escape_ascii()));
         }
-        db.set(&key, value, expiry.map_or(Expiry::Never, Expiry::At), now);
-        match used {
-            Some(UseNote::IdleSeconds(seconds)) => {
-                db.set_used(&key, Some(i64::try_from(seconds).unwrap_or(i64::MAX)), None, now);
-            }
-            Some(UseNote::Frequency(count)) => db.set_used(&key, None, Some(count), now),
-            None => {}
-        }
+        db.store(new, now);
         loaded.keys += 1;
         Ok(())
     }

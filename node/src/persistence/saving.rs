@@ -1,7 +1,7 @@
 //! Saves the data set to `dbfilename` while clients are served: SAVE, BGSAVE and save points (rdb.c
 //! `rdbSave`, `rdbSaveBackground`).
 //!
-//! Each save is a task. It makes one piece of the file ready at a time, and a thread writes the
+//! Each save is a task. It makes one piece of the file ready at a time, and a thread seals and writes the
 //! pieces (see [`crate::persistence`]). SAVE differs from BGSAVE only in that its client waits for
 //! the end.
 
@@ -19,7 +19,7 @@ use tokio::sync::Notify;
 
 use super::keeping::Keeper;
 use super::rdb_load::delay;
-use super::{Dump, DumpStep, Waiter};
+use super::{Dump, RawStep, Waiter};
 use crate::config::key;
 use crate::disk;
 use crate::engine::{Control, Pause, Server, Shared};
@@ -29,8 +29,6 @@ use crate::resp::parse_i64;
 
 /// The thread has at most this number of bytes to write before it gets more.
 const AHEAD: usize = 4 * 1024 * 1024;
-/// The thread gets about this number of bytes at once.
-const HANDED_OVER: usize = 64 * 1024;
 /// After a failure, save points and scheduled saves wait for this number of seconds.
 const RETRY_SECONDS: i64 = 5;
 
@@ -116,28 +114,12 @@ struct Running {
     waiting: Vec<u64>,
     dump: Dump,
     writer: FileWriter,
-    /// The bytes that the thread gets next.
-    ready: Vec<u8>,
     /// The directory of the file.
     place: PathBuf,
     /// The break that `rdb-key-save-delay` asks for after each key.
     delay: Duration,
     /// The pause of writes while the disk is too slow for them.
     pause: Option<Pause>,
-}
-
-impl Running {
-    /// Adds a piece to the ready bytes. Gives them to the thread if there are at least `least`.
-    fn hand_over(&mut self, piece: Vec<u8>, least: usize) {
-        if self.ready.is_empty() {
-            self.ready = piece;
-        } else {
-            self.ready.extend_from_slice(&piece);
-        }
-        if self.ready.len() >= least {
-            self.writer.write(std::mem::take(&mut self.ready));
-        }
-    }
 }
 
 /// What INFO shows of saves.
@@ -333,6 +315,7 @@ impl Server<'_> {
         self.control.stats.snapshots += 1;
         self.spike("fork", begun);
         dump.expect_breaks(delay);
+        writer.seal_with(dump.seal_later());
         let progress = is_first_path.then(|| self.progress());
         let journals = self.replaced_journals();
         let (changes, saves) = (self.data.changes(), &mut self.control.saves);
@@ -350,7 +333,6 @@ impl Server<'_> {
             waiting: all,
             dump,
             writer,
-            ready: Vec::new(),
             place,
             delay,
             pause: None,
@@ -418,20 +400,20 @@ impl Server<'_> {
             Next::Wait(running.writer.clone())
         } else {
             let (begun, before) = (Instant::now(), running.dump.keys().0);
-            let step = self.go_on_with_dump(&mut running.dump);
+            let step = self.encode_dump(&mut running.dump);
             running.advanced = begun;
             self.spike("rdb-save-piece", begun);
             let keys = u32::try_from(running.dump.keys().0 - before).unwrap_or(u32::MAX);
             match step {
-                DumpStep::More(piece) => {
-                    running.hand_over(piece, HANDED_OVER);
+                RawStep::More(piece) => {
+                    piece.into_iter().for_each(|piece| running.writer.write_piece(piece));
                     Next::Piece(running.delay.saturating_mul(keys))
                 }
-                DumpStep::Done(piece) => {
-                    running.hand_over(piece, 0);
+                RawStep::Done(piece) => {
+                    running.writer.write_piece(piece);
                     Next::Finish(running.writer.clone(), running.delay.saturating_mul(keys))
                 }
-                DumpStep::Lost => {
+                RawStep::Lost => {
                     running.writer.cancel();
                     Next::Finish(running.writer.clone(), Duration::ZERO)
                 }

@@ -5,7 +5,7 @@
 use std::fmt;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -14,6 +14,7 @@ use tokio::sync::Notify;
 use super::Account;
 use crate::data::{Garbage, SetAside};
 use crate::disk::{self, File, sync_directory};
+use crate::rdb::{Piece, Sealer};
 
 /// With incremental fsync, the number of bytes between two calls of fsync, as in Redis.
 const BETWEEN_SYNCS: usize = 4 * 1024 * 1024;
@@ -49,7 +50,9 @@ impl fmt::Display for WriteError {
 impl std::error::Error for WriteError {}
 
 enum Order {
-    Write(Vec<u8>, SetAside),
+    Write(Piece, SetAside),
+    SealWith(Sealer),
+    LeaveCache,
     Sync,
     Finish,
     GiveUp,
@@ -69,6 +72,7 @@ pub struct FileWriter {
 struct Progress {
     /// Bytes that are not written yet.
     unwritten: AtomicUsize,
+    written: AtomicU64,
     /// How many calls of [`FileWriter::sync`] have not had their fsync.
     owed_syncs: AtomicUsize,
     /// Whether the file must not be replaced any more.
@@ -118,9 +122,29 @@ impl FileWriter {
     /// Gives the thread the next part of the content. If the thread has failed,
     /// [`FileWriter::finish`] says why.
     pub fn write(&self, bytes: Vec<u8>) {
-        self.progress.unwritten.fetch_add(bytes.len(), Ordering::Relaxed);
-        let aside = self.accounts.unevictable.set_aside(bytes.capacity());
-        let _ = self.orders.send(Order::Write(bytes, aside));
+        self.write_piece(bytes.into());
+    }
+
+    /// Lets the thread seal all further content.
+    pub(crate) fn seal_with(&self, sealer: Sealer) {
+        let _ = self.orders.send(Order::SealWith(sealer));
+    }
+
+    /// Lets the content leave the system's cache after each incremental fsync, because nothing will read it soon.
+    pub(super) fn leave_cache(&self) {
+        let _ = self.orders.send(Order::LeaveCache);
+    }
+
+    /// Like [`FileWriter::write`], after [`FileWriter::seal_with`].
+    pub(crate) fn write_piece(&self, piece: Piece) {
+        self.progress.unwritten.fetch_add(piece.len(), Ordering::Relaxed);
+        let aside = self.accounts.unevictable.set_aside(piece.memory());
+        let _ = self.orders.send(Order::Write(piece, aside));
+    }
+
+    /// Returns the size that the file has so far.
+    pub(super) fn written(&self) -> u64 {
+        self.progress.written.load(Ordering::Relaxed)
     }
 
     /// How many bytes are not written yet.
@@ -192,22 +216,32 @@ fn write(
         return Ok(false);
     }
     let mut file = File::create(&replacement.temporary).map_err(at("open"))?;
-    let mut unsynced = 0;
+    let (mut unsynced, mut sealer, mut stays_cached) = (0, Sealer::default(), true);
     loop {
         match orders.recv() {
-            Ok(Order::Write(bytes, aside)) => {
+            Ok(Order::SealWith(given)) => {
+                super::scheduling::become_helper();
+                sealer = given;
+            }
+            Ok(Order::LeaveCache) => stays_cached = false,
+            Ok(Order::Write(piece, aside)) => {
+                let (given, bytes) = (piece.len(), sealer.seal(piece));
                 let written = file.write_all(&bytes);
                 let len = bytes.len();
                 drop(bytes);
                 account.report();
                 drop(aside);
-                progress.unwritten.fetch_sub(len, Ordering::Relaxed);
+                progress.written.fetch_add(len as u64, Ordering::Relaxed);
+                progress.unwritten.fetch_sub(given, Ordering::Relaxed);
                 progress.changed.notify_one();
                 written.map_err(at("write"))?;
                 unsynced += len;
                 if replacement.incremental_fsync && unsynced >= BETWEEN_SYNCS {
                     file.sync_data().map_err(at("fsync"))?;
                     unsynced = 0;
+                    if !stays_cached {
+                        file.leave_cache();
+                    }
                 }
             }
             Ok(Order::Sync) => {

@@ -34,7 +34,49 @@ const fn tables() -> [[u64; 256]; 8] {
 
 /// Returns the checksum of `bytes`, after earlier bytes with the checksum `crc` (0 if there are
 /// none).
-pub fn crc64(mut crc: u64, bytes: &[u8]) -> u64 {
+pub fn crc64(crc: u64, bytes: &[u8]) -> u64 {
+    #[cfg(target_arch = "x86_64")]
+    if let ([first, others @ ..], rest) = bytes.as_chunks::<16>()
+        && others.len() >= 3
+        && is_x86_feature_detected!("pclmulqdq")
+    {
+        // SAFETY: the processor has the instruction.
+        #[allow(unsafe_code)]
+        let folded = unsafe { fold(u128::from_le_bytes(*first) ^ u128::from(crc), others) };
+        return by_tables(by_tables(0, &folded.to_le_bytes()), rest);
+    }
+    by_tables(crc, bytes)
+}
+
+/// Returns 16 bytes that have the checksum of `first` and `others` together. Each step multiplies the two halves
+/// of the sum by the powers of x that stand for a shift of 128 bits.
+#[cfg(target_arch = "x86_64")]
+#[target_feature(enable = "pclmulqdq")]
+fn fold(first: u128, others: &[[u8; 16]]) -> u128 {
+    use std::arch::x86_64::{
+        _mm_clmulepi64_si128, _mm_cvtsi128_si64, _mm_set_epi64x, _mm_srli_si128, _mm_xor_si128,
+    };
+
+    /// Returns the remainder of x^n. The product of two reflected numbers has one more factor x.
+    const fn power(mut n: u32) -> i64 {
+        let mut rest = 1 << 63;
+        while n > 0 {
+            (rest, n) = ((rest >> 1) ^ ((rest & 1) * POLYNOMIAL), n - 1);
+        }
+        rest as i64
+    }
+    let vector = |n: u128| _mm_set_epi64x((n >> 64) as i64, n as i64);
+    let (powers, mut sum) = (_mm_set_epi64x(const { power(127) }, const { power(191) }), vector(first));
+    for next in others {
+        let shifted =
+            _mm_xor_si128(_mm_clmulepi64_si128::<0>(sum, powers), _mm_clmulepi64_si128::<0x11>(sum, powers));
+        sum = _mm_xor_si128(shifted, vector(u128::from_le_bytes(*next)));
+    }
+    let [low, high] = [sum, _mm_srli_si128::<8>(sum)].map(|half| u128::from(_mm_cvtsi128_si64(half) as u64));
+    high << 64 | low
+}
+
+fn by_tables(mut crc: u64, bytes: &[u8]) -> u64 {
     let (chunks, rest) = bytes.as_chunks::<8>();
     for chunk in chunks {
         crc ^= u64::from_le_bytes(*chunk);
@@ -63,6 +105,7 @@ mod tests {
 
     crate::seeded::quickcheck! {
         fn crc64_of_pieces_equals_crc64_byte_by_byte(a: Vec<u8>, b: Vec<u8>) -> bool {
+            let b = b.repeat(1 + a.len() % 5);
             let bytewise = a.iter().chain(&b).fold(0, |crc, &b| {
                 (crc >> 8) ^ TABLES[0][(crc as u8 ^ b) as usize]
             });

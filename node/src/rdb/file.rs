@@ -7,10 +7,25 @@
 //! kept. Keys of several databases may come in any order. Each time the database changes, the file
 //! says so.
 
-use super::opcode::{AUX, END, EXPIRY_MS, FREQUENCY, IDLE, RESIZE_DB, SELECT_DB};
+use std::collections::VecDeque;
+use std::ops::Range;
+
+use super::opcode::{AUX, END, RESIZE_DB, SELECT_DB};
 use super::support::header;
-use super::{Dialect, crc64, write::Output};
+use super::{Dialect, Piece, Sealer, crc64, write::Output};
 use crate::data::{EncodingLimits, Outline, UseNote, ValuePart, ValueRef};
+
+/// A piece has about this number of bytes at most, because its reader needs time for it.
+const MOST: usize = 1 << 20;
+
+/// The places of the strings that a [`Sealer`] may compress.
+#[derive(Debug, Default)]
+struct Later {
+    strings: VecDeque<Range<usize>>,
+    /// Those in the keys behind a large value.
+    behind: VecDeque<Range<usize>>,
+    has_end: bool,
+}
 
 /// An RDB file that is being written.
 #[derive(Debug)]
@@ -30,6 +45,8 @@ pub struct RdbFile {
     dialect: Dialect,
     /// The earliest expiry of a field, while a large hash with such fields is being written.
     earliest: Option<i64>,
+    /// Present if a [`Sealer`] gets the pieces.
+    later: Option<Later>,
 }
 
 impl RdbFile {
@@ -47,19 +64,31 @@ impl RdbFile {
         limits: EncodingLimits,
     ) -> Self {
         let (bytes, crc, dialect) = (header(dialect), checksum.then_some(0), dialect.unwrap_or_default());
-        Self { bytes, taken: 0, behind: None, compress, limits, crc, db: None, dialect, earliest: None }
+        Self {
+            bytes,
+            taken: 0,
+            behind: None,
+            compress,
+            limits,
+            crc,
+            db: None,
+            dialect,
+            earliest: None,
+            later: None,
+        }
+    }
+
+    /// Leaves the compression and the checksum to the result, which has to get each [`RdbFile::take_piece`].
+    pub(crate) fn seal_later(&mut self) -> Sealer {
+        self.later = Some(Later::default());
+        Sealer { crc: self.crc.take() }
     }
 
     fn write(&mut self, key: Option<&[u8]>, f: impl FnOnce(&mut Output<'_>)) {
         let bytes = std::mem::take(&mut self.bytes);
-        let mut output = Output {
-            bytes,
-            compress: self.compress,
-            limits: &self.limits,
-            key,
-            folded: usize::MAX,
-            dialect: self.dialect,
-        };
+        let later = self.later.as_mut().map(|later| &mut later.strings);
+        let mut output =
+            Output { key, later, ..Output::new(bytes, self.compress, &self.limits, self.dialect) };
         f(&mut output);
         self.bytes = output.bytes;
     }
@@ -118,6 +147,7 @@ impl RdbFile {
     fn swap_behind(&mut self) {
         if let Some(behind) = &mut self.behind {
             std::mem::swap(&mut self.bytes, behind);
+            self.later.iter_mut().for_each(|later| std::mem::swap(&mut later.strings, &mut later.behind));
         }
     }
 
@@ -167,6 +197,9 @@ impl RdbFile {
     /// Notes that the value is complete.
     pub fn end_value(&mut self) {
         self.earliest = None;
+        if let Some(Later { strings, behind, .. }) = &mut self.later {
+            strings.extend(behind.drain(..).map(|it| it.start + self.bytes.len()..it.end + self.bytes.len()));
+        }
         self.bytes.append(&mut self.behind.take().unwrap_or_default());
     }
 
@@ -185,18 +218,7 @@ impl RdbFile {
     ) {
         self.select(db);
         self.write(Some(key), |out| {
-            if let Some(when) = expiry {
-                out.bytes.push(EXPIRY_MS);
-                out.bytes.extend_from_slice(&when.to_le_bytes());
-            }
-            match used {
-                Some(UseNote::IdleSeconds(seconds)) => {
-                    out.bytes.push(IDLE);
-                    out.len(seconds as usize);
-                }
-                Some(UseNote::Frequency(count)) => out.bytes.extend([FREQUENCY, count]),
-                None => {}
-            }
+            out.before_key(expiry, used);
             value(out);
         });
     }
@@ -204,6 +226,10 @@ impl RdbFile {
     /// Adds the end mark and the checksum.
     pub fn finish(&mut self) {
         self.bytes.push(END);
+        if let Some(later) = &mut self.later {
+            later.has_end = true;
+            return;
+        }
         let crc = self.crc.map_or(0, |crc| crc64(crc, &self.bytes[self.taken..]));
         self.bytes.extend_from_slice(&crc.to_le_bytes());
         self.crc = None;
@@ -228,7 +254,6 @@ impl RdbFile {
     /// Removes and returns the bytes that are ready. Until the end mark is there, it returns 1 MiB at
     /// most, because the checksum takes time.
     pub fn take(&mut self) -> Vec<u8> {
-        const MOST: usize = 1 << 20;
         if self.crc.is_some() && self.ready() > MOST {
             let piece = self.bytes[self.taken..][..MOST].to_vec();
             self.taken += MOST;
@@ -239,6 +264,24 @@ impl RdbFile {
         bytes.drain(..std::mem::take(&mut self.taken));
         self.crc = self.crc.map(|crc| crc64(crc, &bytes));
         bytes
+    }
+
+    /// Like [`RdbFile::take`], after [`RdbFile::seal_later`]. The next piece gets room for `room` bytes.
+    pub(crate) fn take_piece(&mut self, room: usize) -> Piece {
+        let Some(later) = &mut self.later else { return self.take().into() };
+        let start = self.taken;
+        let end = if later.has_end { self.bytes.len() } else { self.bytes.len().min(start + MOST) };
+        let strings = later.strings.drain(..later.strings.partition_point(|it| it.start < end));
+        let strings = Vec::from_iter(strings.map(|it| it.start - start..it.end - start));
+        self.taken = end.max(start + strings.last().map_or(0, |last| last.end));
+        let bytes = match start == 0 && self.taken == self.bytes.len() {
+            true => std::mem::take(&mut self.bytes),
+            false => self.bytes[start..self.taken].to_vec(),
+        };
+        if self.taken >= self.bytes.len() {
+            (self.bytes, self.taken) = (Vec::with_capacity(room), 0);
+        }
+        Piece { bytes, strings, ends_file: later.has_end }
     }
 }
 
@@ -275,6 +318,34 @@ mod tests {
         assert_eq!(file(false, true), whole);
         assert_eq!(file(true, true), whole, "in pieces");
         assert_eq!(file(true, false), [&body[..], &[0; 8]].concat(), "without a checksum");
+    }
+
+    crate::seeded::quickcheck! {
+        fn a_file_that_is_sealed_later_has_the_same_bytes(steps: Vec<(u8, u16)>, checksum: bool) -> bool {
+            let [mut now, mut later] = [(); 2].map(|()| RdbFile::new(true, checksum, EncodingLimits::default()));
+            let (mut sealer, mut sealed) = (later.seal_later(), Vec::new());
+            for (what, len) in steps.into_iter().take(24) {
+                let len = usize::from(len) >> (what % 3 * 5) << (usize::from(what > 240) * 4);
+                let text = Vec::from_iter((0..len).map(|at| (at % (1 + usize::from(what))) as u8));
+                for file in [&mut now, &mut later] {
+                    match (what % 5, file.is_within_value()) {
+                        (0, false) => file.start_value(0, b"large", Outline::Set(9), None, None),
+                        (0, true) => file.end_value(),
+                        (1, true) => file.add_part(ValuePart::Member(&text)),
+                        _ => file.key(0, &text[..len.min(40)], ValueRef::Str(StrRef::Fixed(&text)), None, None),
+                    }
+                }
+                if what % 7 == 0 {
+                    sealed.extend(sealer.seal(later.take_piece(0)));
+                }
+            }
+            for file in [&mut now, &mut later] {
+                file.end_value();
+                file.finish();
+            }
+            sealed.extend(sealer.seal(later.take_piece(0)));
+            sealed == now.take()
+        }
     }
 
     #[test]

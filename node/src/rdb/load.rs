@@ -7,10 +7,11 @@
 
 use std::fmt;
 
+use super::block::USUAL_KEY;
 use super::stream::StreamReader;
 use super::support::{VALKEY_9, describe, is_readable, lacking};
 use super::{IMPORT_FIELD, crc64, kind, lzf, opcode, read, unfolded};
-use crate::data::{EncodingLimits, Str, Typed, UseNote, Value, ValueRef};
+use crate::data::{EncodingLimits, NewKey, Str, Typed, UseNote, Value, ValueRef};
 
 /// An item of a file.
 #[derive(Debug, PartialEq)]
@@ -248,7 +249,9 @@ pub struct RdbReader {
     start: usize,
     /// The number of bytes that have been read.
     offset: u64,
+    /// The checksum of all that was read before the byte `summed` of the input.
     crc: u64,
+    summed: usize,
     version: u16,
     stage: Stage,
     db: usize,
@@ -275,6 +278,7 @@ impl RdbReader {
             start: 0,
             offset: 0,
             crc: 0,
+            summed: 0,
             version: 0,
             stage: Stage::Head,
             db: 0,
@@ -295,9 +299,10 @@ impl RdbReader {
 
     /// Adds the next bytes of the file.
     pub fn feed(&mut self, bytes: &[u8]) {
+        self.sum();
         if self.start > 0 && (self.start == self.input.len() || self.start >= MOVED) {
             self.input.drain(..self.start);
-            self.start = 0;
+            (self.start, self.summed) = (0, 0);
         }
         self.input.extend_from_slice(bytes);
     }
@@ -347,6 +352,24 @@ impl RdbReader {
         }
     }
 
+    /// Reads the small keys that come next and have arrived whole, with fewer steps than [`Self::read_item`].
+    /// Returns their database, the keys, and the number of bytes up to the end of each. The caller has to
+    /// [`Self::consume`] them. Whatever is left or wrong is for [`Self::read_item`].
+    pub(crate) fn small_keys(&self) -> (usize, Vec<NewKey<'_>>, Vec<usize>) {
+        /// The memory that they may take together, in bytes.
+        const BUDGET: usize = 32 * SLICE;
+        let is_between_keys =
+            matches!(self.stage, Stage::Entry) && self.expiry.is_none() && self.used.is_none();
+        let len = if is_between_keys { self.pending().len().min(2 * SLICE) } else { 0 };
+        let mut reader = read::Reader::new(&self.pending()[..len], &self.limits, BUDGET.min(self.max_value));
+        let (mut keys, mut ends) = (Vec::with_capacity(len / USUAL_KEY), Vec::with_capacity(len / USUAL_KEY));
+        while let Some(key) = reader.new_key(self.version) {
+            keys.push(key);
+            ends.push(len - reader.cursor.rest.len());
+        }
+        (self.db, keys, ends)
+    }
+
     fn pending(&self) -> &[u8] {
         &self.input[self.start..]
     }
@@ -358,12 +381,17 @@ impl RdbReader {
     }
 
     /// Notes that this number of bytes has been read.
-    fn consume(&mut self, len: usize) {
-        if self.checks {
-            self.crc = crc64(self.crc, &self.input[self.start..self.start + len]);
-        }
+    pub(crate) fn consume(&mut self, len: usize) {
         self.start += len;
         self.offset += len as u64;
+    }
+
+    /// Adds all that has been read to the checksum.
+    fn sum(&mut self) {
+        if self.checks {
+            self.crc = crc64(self.crc, &self.input[self.summed..self.start]);
+        }
+        self.summed = self.start;
     }
 
     fn head(&mut self) -> Result<Progress, String> {
@@ -644,6 +672,7 @@ impl RdbReader {
     }
 
     fn checksum(&mut self) -> Result<Progress, String> {
+        self.sum();
         // Files before version 5 have no checksum.
         if self.version >= 5 {
             let computed = self.crc;

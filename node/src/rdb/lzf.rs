@@ -5,54 +5,71 @@
 //! byte, the upper three bits are the length of a reference minus two. If they are 7, the next byte
 //! is added to the length. The lower five bits and one more byte are the distance minus one.
 
-const MAX_HASH_BITS: u32 = 16;
+const MAX_HASH_BITS: u32 = 14;
+/// The step of the search grows by one after each 2^n bytes without a match.
+const SKIP_BITS: u32 = 6;
 const MAX_LITERALS: usize = 32;
 const MAX_DISTANCE: usize = 1 << 13;
 const MAX_MATCH: usize = 264;
 
 /// Compresses `input`. Like Redis, returns `None` if this does not save at least four bytes.
 pub(super) fn compress(input: &[u8]) -> Option<Vec<u8>> {
-    let limit = input.len().checked_sub(4)?;
-    // A short string needs only a small table, which is created quickly.
-    let bits = (input.len().ilog2() + 1).clamp(6, MAX_HASH_BITS);
-    let mut table = vec![0u32; 1 << bits];
-    let mut out = Vec::with_capacity(limit.min(1 << 16));
-    let (mut at, mut literals) = (0, 0);
-    while at + 2 < input.len() {
-        let slot = &mut table[hash(&input[at..at + 3], bits)];
-        // The table contains positions plus one. 0 means that there is none.
-        let seen = std::mem::replace(slot, at as u32 + 1) as usize;
-        if seen > 0 && at - (seen - 1) <= MAX_DISTANCE && input[seen - 1..seen + 2] == input[at..at + 3] {
-            let from = seen - 1;
-            let longest = (input.len() - at).min(MAX_MATCH);
-            let len = (3..longest).find(|&i| input[from + i] != input[at + i]).unwrap_or(longest);
-            flush(&mut out, &input[literals..at]);
-            let (distance, code) = (at - from - 1, len - 2);
+    let mut packer = Packer::default();
+    packer.compress(input).is_some().then_some(packer.out)
+}
+
+/// The memory for compressing one string after the other.
+#[derive(Default)]
+pub(super) struct Packer {
+    /// For each hash of three bytes, the low bits of the last position that had it.
+    table: Vec<u16>,
+    out: Vec<u8>,
+}
+
+impl Packer {
+    /// Does what [`compress`] does.
+    pub(super) fn compress(&mut self, input: &[u8]) -> Option<&[u8]> {
+        let limit = input.len().checked_sub(4)?;
+        // A short string needs only a small table, which is cleared quickly.
+        let bits = (input.len().ilog2() + 2).clamp(6, MAX_HASH_BITS);
+        let Self { table, out } = self;
+        table.clear();
+        table.resize(1 << bits, 0);
+        out.clear();
+        let three = |at: usize| Some(u32::from_le_bytes(*input.get(at..)?.first_chunk()?) & 0xff_ffff);
+        let hash = |three: u32| (three.wrapping_mul(0x9e37_79b1) >> (32 - bits)) as usize;
+        let (mut at, mut literals) = (1, 0);
+        while let Some(next) = three(at) {
+            let seen = std::mem::replace(&mut table[hash(next)], at as u16);
+            let distance = usize::from((at as u16).wrapping_sub(seen));
+            let from = at.wrapping_sub(distance);
+            if three(from) != Some(next) || !(1..=MAX_DISTANCE).contains(&distance) {
+                // The longer nothing has matched, the more positions are skipped.
+                at += 1 + ((at - literals) >> SKIP_BITS);
+                continue;
+            }
+            let rest = input[from + 3..].iter().zip(&input[at + 3..]).take(MAX_MATCH - 3);
+            let len = 3 + rest.take_while(|(a, b)| a == b).count();
+            flush(out, &input[literals..at]);
+            let (distance, code) = (distance - 1, len - 2);
             if code < 7 {
-                out.push((code << 5 | distance >> 8) as u8);
+                out.extend_from_slice(&[(code << 5 | distance >> 8) as u8, distance as u8]);
             } else {
-                out.push((7 << 5 | distance >> 8) as u8);
-                out.push((code - 7) as u8);
+                out.extend_from_slice(&[(7 << 5 | distance >> 8) as u8, (code - 7) as u8, distance as u8]);
             }
-            out.push(distance as u8);
-            let end = at + len;
+            at += len;
+            literals = at;
             // The last two positions of a match are enough to find later matches.
-            for i in (at + 1).max(end - 2)..end {
-                if i + 2 < input.len() {
-                    table[hash(&input[i..i + 3], bits)] = i as u32 + 1;
-                }
+            for (last, three) in (at - 2..at).filter_map(|last| Some((last, three(last)?))) {
+                table[hash(three)] = last as u16;
             }
-            at = end;
-            literals = end;
-        } else {
-            at += 1;
         }
-        if out.len() + (at - literals) > limit {
+        if out.len() + input.len() - literals > limit {
             return None;
         }
+        flush(out, &input[literals..]);
+        (out.len() <= limit).then_some(out)
     }
-    flush(&mut out, &input[literals..]);
-    (out.len() <= limit).then_some(out)
 }
 
 /// Decompresses `input` to `len` bytes. Returns `None` if the result has any other length, or if
@@ -97,8 +114,10 @@ pub(super) fn decompress_part<'a>(
             if out.len() + code + 2 > len {
                 return None;
             }
-            for i in from..from + code + 2 {
-                out.push(out[i]);
+            // A reference may reach into its own result. Then each copy doubles what there is to copy.
+            let end = out.len() + code + 2;
+            while out.len() < end {
+                out.extend_from_within(from..out.len().min(from + end - out.len()));
             }
             input = rest;
         }
@@ -114,11 +133,6 @@ fn flush(out: &mut Vec<u8>, literals: &[u8]) {
         out.push(run.len() as u8 - 1);
         out.extend_from_slice(run);
     }
-}
-
-fn hash(three: &[u8], bits: u32) -> usize {
-    let v = u32::from(three[0]) << 16 | u32::from(three[1]) << 8 | u32::from(three[2]);
-    (v.wrapping_mul(0x9e37_79b1) >> (32 - bits)) as usize
 }
 
 #[cfg(test)]

@@ -5,12 +5,14 @@
 //! bytes, little-endian). Values are written like Redis 7.0 writes them, and only a hash with
 //! expiring fields needs a later version. `support.rs` says which versions and types are read.
 
+mod block;
 mod crc64;
 mod cursor;
 mod file;
 mod load;
 mod lzf;
 mod read;
+mod seal;
 mod stream;
 mod support;
 mod write;
@@ -21,9 +23,11 @@ use std::fmt;
 use crate::data::{EncodingLimits, Hash, Typed, Value, ValueRef};
 use support::is_readable;
 
+pub(crate) use block::{FULL_BLOCK, add_to_block, block_of_entries, entries_of_block, read_block};
 pub use crc64::crc64;
 pub use file::RdbFile;
 pub use load::{BadFile, Item, RdbReader};
+pub(crate) use seal::{Piece, Sealer};
 pub(crate) use support::Dialect;
 
 /// The RDB version of Redis 7.0, which is written unless a field of a hash expires.
@@ -152,9 +156,8 @@ pub(crate) fn dump_in(
 
 /// Returns the payload of a hash without the expiry of its fields, which every server reads.
 pub(crate) fn dump_without_expiry(hash: &Hash, compress: bool, limits: &EncodingLimits) -> Vec<u8> {
-    let dialect = Dialect::default();
-    let mut output =
-        write::Output { bytes: Vec::new(), compress, limits, key: None, folded: UNFOLDED_LEAST, dialect };
+    let mut output = write::Output::new(Vec::new(), compress, limits, Dialect::default());
+    output.folded = UNFOLDED_LEAST;
     output.plain_hash(hash);
     sealed(output.bytes)
 }
@@ -174,7 +177,7 @@ fn dump_folded(
     mut bytes: Vec<u8>,
 ) -> Vec<u8> {
     bytes.clear();
-    let mut output = write::Output { bytes, compress, limits, key: None, folded, dialect };
+    let mut output = write::Output { folded, ..write::Output::new(bytes, compress, limits, dialect) };
     output.value(value);
     sealed_as(if has_expiring_fields(value) { dialect.version() } else { RDB_VERSION }, output.bytes)
 }
@@ -200,14 +203,7 @@ pub fn with_right_checksum(payload: &[u8]) -> Vec<u8> {
 /// Returns the payload of FUNCTION DUMP for these libraries.
 pub fn dump_libraries<'a>(texts: impl Iterator<Item = &'a [u8]>, compress: bool) -> Vec<u8> {
     let limits = EncodingLimits::default();
-    let mut output = write::Output {
-        bytes: Vec::new(),
-        compress,
-        limits: &limits,
-        key: None,
-        folded: usize::MAX,
-        dialect: Dialect::default(),
-    };
+    let mut output = write::Output::new(Vec::new(), compress, &limits, Dialect::default());
     texts.for_each(|text| output.library(text));
     sealed(output.bytes)
 }

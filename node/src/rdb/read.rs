@@ -11,9 +11,10 @@ use std::cell::Cell;
 use super::cursor::Cursor;
 use super::stream::StreamReader;
 use super::{kind, lzf, opcode, ziplist};
+use crate::data::containers::element::Stored;
 use crate::data::containers::listpack;
 use crate::data::{EncodingLimits, End, Hash, List, Set, Stream, Typed, Value, ValueRef, Zset};
-use crate::resp::{parse_f64, parse_i64};
+use crate::resp::parse_f64;
 
 /// The longest string in bytes. A greater length is an error.
 pub(super) const MAX_STRING: u64 = 512 * 1024 * 1024;
@@ -42,7 +43,16 @@ pub(super) struct Reader<'a> {
     pub(super) earliest: i64,
 }
 
-type Elements = Vec<Box<[u8]>>;
+/// The forms in which elements are packed into a string.
+#[derive(Clone, Copy)]
+enum Packing {
+    Listpack,
+    Ziplist,
+    Zipmap,
+}
+
+/// A set or a hash with at most this number of entries is read before it is built, so it gets its form at once.
+const AT_ONCE: u64 = 1024;
 
 impl<'a> Reader<'a> {
     pub(super) fn new(bytes: &'a [u8], limits: &'a EncodingLimits, budget: usize) -> Self {
@@ -90,11 +100,11 @@ impl<'a> Reader<'a> {
             kind::LIST_ZIPLIST => self.packed_list()?.into_value(),
             kind::SET_INTSET => self.ints()?.into_value(),
             kind::SET_LISTPACK => self.packed_set()?.into_value(),
-            kind::HASH_ZIPMAP => self.packed_hash(ziplist::read_zipmap)?.into_value(),
-            kind::HASH_ZIPLIST => self.packed_hash(ziplist::read_ziplist)?.into_value(),
-            kind::HASH_LISTPACK => self.packed_hash(listpack::read)?.into_value(),
-            kind::ZSET_ZIPLIST => self.packed_zset(ziplist::read_ziplist)?.into_value(),
-            kind::ZSET_LISTPACK => self.packed_zset(listpack::read)?.into_value(),
+            kind::HASH_ZIPMAP => self.packed_hash(Packing::Zipmap)?.into_value(),
+            kind::HASH_ZIPLIST => self.packed_hash(Packing::Ziplist)?.into_value(),
+            kind::HASH_LISTPACK => self.packed_hash(Packing::Listpack)?.into_value(),
+            kind::ZSET_ZIPLIST => self.packed_zset(Packing::Ziplist)?.into_value(),
+            kind::ZSET_LISTPACK => self.packed_zset(Packing::Listpack)?.into_value(),
             kind::HASH_LISTPACK_EX => self.packed_expiring_hash()?.into_value(),
             _ if kind::is_stream(form) => self.stream(form)?.into_value(),
             _ => {
@@ -128,8 +138,18 @@ impl<'a> Reader<'a> {
         count: u64,
         left: u64,
     ) -> Option<Value> {
+        let is_whole = left == 0 && count <= AT_ONCE;
+        let limits = self.limits;
         let mut value = match before {
             Some(value) => value,
+            None if is_whole && form == kind::HASH => {
+                return self.strings(2 * count, |items| Hash::of_items(items, limits)).map(Typed::into_value);
+            }
+            None if is_whole && form == kind::SET && count <= limits.set_ints as u64 => {
+                return self
+                    .strings(count, |members| Set::of_members(members, limits))
+                    .map(Typed::into_value);
+            }
             None => self.empty(form, count.saturating_add(left))?,
         };
         for _ in 0..count {
@@ -138,6 +158,15 @@ impl<'a> Reader<'a> {
             }
         }
         Some(value)
+    }
+
+    /// Reads this number of strings, and builds something of them.
+    fn strings<T>(&mut self, count: u64, build: impl FnOnce(&[Stored<'_>]) -> Option<T>) -> Option<T> {
+        let mut texts = Vec::with_capacity(usize::try_from(count).ok()?.min(self.cursor.rest.len()));
+        for _ in 0..count {
+            texts.push(self.string()?);
+        }
+        build(&Vec::from_iter(texts.iter().map(|text| Stored::new(text))))
     }
 
     /// Returns an empty collection. The announced number of entries decides how it is stored.
@@ -173,10 +202,7 @@ impl<'a> Reader<'a> {
     fn entry(&mut self, form: u8, to: &mut Value) -> Option<bool> {
         let limits = self.limits;
         Some(match to {
-            Value::List(list) => {
-                self.node(form)?.into_iter().for_each(|element| list.push(End::Right, element));
-                true
-            }
+            Value::List(list) => self.node(form, list).map(|()| true)?,
             Value::Set(set) => set.add(&self.string()?, limits),
             Value::Hash(hash) => {
                 let later = if form == kind::HASH_METADATA { self.plain_length()? } else { 0 };
@@ -197,44 +223,41 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// Reads the elements of one node of a list. In the oldest format each element stands alone.
-    fn node(&mut self, form: u8) -> Option<Elements> {
-        let is_packed = match form {
-            kind::LIST_QUICKLIST => return self.packed(ziplist::read_ziplist, LIST_ELEMENT),
-            kind::LIST => false,
+    /// Adds the elements of one node to a list. In the oldest format each element stands alone.
+    fn node(&mut self, form: u8, list: &mut List) -> Option<()> {
+        let packing = match form {
+            kind::LIST_QUICKLIST | kind::LIST_ZIPLIST => Some(Packing::Ziplist),
+            kind::LIST => None,
             _ => match self.plain_length()? {
-                kind::NODE_PLAIN => false,
-                kind::NODE_PACKED => true,
+                kind::NODE_PLAIN => None,
+                kind::NODE_PACKED => Some(Packing::Listpack),
                 _ => return None,
             },
         };
-        match is_packed {
-            true => self.packed(listpack::read, LIST_ELEMENT),
-            false => {
-                // Only a large element gets a node of its own, so Redis refuses an empty one.
-                let element =
-                    self.element(LIST_ELEMENT).filter(|bytes| form == kind::LIST || !bytes.is_empty())?;
-                Some(vec![element.into_owned().into()])
-            }
-        }
+        let Some(packing) = packing else {
+            // Only a large element gets a node of its own, so Redis refuses an empty one.
+            let element =
+                self.element(LIST_ELEMENT).filter(|bytes| form == kind::LIST || !bytes.is_empty())?;
+            list.push(End::Right, element);
+            return Some(());
+        };
+        self.packed(packing, LIST_ELEMENT, |_, elements| {
+            list.extend(elements);
+            Some(())
+        })
     }
 
     fn packed_list(&mut self) -> Option<List> {
         let mut list = List::default();
-        let elements = self.packed(ziplist::read_ziplist, LIST_ELEMENT)?;
-        elements.into_iter().for_each(|element| list.push(End::Right, element));
+        self.node(kind::LIST_ZIPLIST, &mut list)?;
         let is_empty = list.is_empty();
         self.filled(list, is_empty)
     }
 
     fn packed_set(&mut self) -> Option<Set> {
-        let elements = self.packed(listpack::read, ELEMENT)?;
-        let mut set = Set::default();
-        if !elements.iter().all(|element| set.add(element, self.limits)) {
-            return None;
-        }
-        let is_empty = set.is_empty();
-        self.filled(set, is_empty)
+        self.packed(Packing::Listpack, ELEMENT, |reader, members| {
+            reader.filled(Set::of_members(members, reader.limits)?, members.is_empty())
+        })
     }
 
     fn ints(&mut self) -> Option<Set> {
@@ -249,19 +272,10 @@ impl<'a> Reader<'a> {
         self.filled(set, is_empty)
     }
 
-    fn packed_hash(&mut self, read: fn(&[u8]) -> Option<Elements>) -> Option<Hash> {
-        let elements = self.packed(read, ELEMENT)?;
-        let mut hash = Hash::default();
-        if elements.len() / 2 > self.limits.hash_entries {
-            hash.convert_to_hashtable();
-        }
-        let (pairs, rest) = elements.as_chunks::<2>();
-        let fits = pairs.iter().all(|[field, value]| hash.set(field, value, self.limits));
-        if !fits || !rest.is_empty() {
-            return None;
-        }
-        let is_empty = hash.is_empty();
-        self.filled(hash, is_empty)
+    fn packed_hash(&mut self, packing: Packing) -> Option<Hash> {
+        self.packed(packing, ELEMENT, |reader, items| {
+            reader.filled(Hash::of_items(items, reader.limits)?, items.is_empty())
+        })
     }
 
     /// Adds a field to a hash. Returns false if it is there already, or if its expiry is negative.
@@ -283,39 +297,34 @@ impl<'a> Reader<'a> {
     /// Reads the earliest expiry, and a listpack with a name, a value and an expiry for each field.
     fn packed_expiring_hash(&mut self) -> Option<Hash> {
         self.time()?;
-        let elements = self.packed(listpack::read, ELEMENT)?;
-        let (fields, []) = elements.as_chunks::<3>() else { return None };
-        let mut hash = Hash::default();
-        for [field, value, expiry] in fields {
-            let expiry = Some(parse_i64(expiry)?).filter(|when| *when != 0);
-            self.add_field(&mut hash, field, value, expiry)?.then_some(())?;
-        }
-        let is_empty = hash.is_empty();
-        self.filled(hash, is_empty)
-    }
-
-    fn packed_zset(&mut self, read: fn(&[u8]) -> Option<Elements>) -> Option<Zset> {
-        let elements = self.packed(read, ELEMENT)?;
-        let (pairs, rest) = elements.as_chunks::<2>();
-        if !rest.is_empty() {
-            return None;
-        }
-        let scores: Vec<f64> = pairs.iter().map(|[_, score]| parse_f64(score)).collect::<Option<_>>()?;
-        self.sorted(pairs.iter().zip(scores).map(|([m, _], s)| (&**m, s)), pairs.len())
-    }
-
-    fn sorted<'b>(&self, members: impl Iterator<Item = (&'b [u8], f64)>, count: usize) -> Option<Zset> {
-        let mut zset = Zset::default();
-        if count > self.limits.zset_entries {
-            zset.convert_to_hashtable();
-        }
-        for (member, score) in members {
-            if score.is_nan() || zset.insert(member, score, self.limits).is_some() {
-                return None;
+        self.packed(Packing::Listpack, ELEMENT, |reader, items| {
+            let (fields, []) = items.as_chunks::<3>() else { return None };
+            let mut hash = Hash::default();
+            for &[field, value, expiry] in fields {
+                let Stored::Number(when) = expiry else { return None };
+                let expiry = Some(when).filter(|when| *when != 0);
+                let is_new = field.with_text(|field| {
+                    value.with_text(|value| reader.add_field(&mut hash, field, value, expiry))
+                })?;
+                is_new.then_some(())?;
             }
-        }
-        let is_empty = zset.is_empty();
-        self.filled(zset, is_empty)
+            reader.filled(hash, fields.is_empty())
+        })
+    }
+
+    fn packed_zset(&mut self, packing: Packing) -> Option<Zset> {
+        self.packed(packing, ELEMENT, |reader, items| {
+            let (pairs, []) = items.as_chunks::<2>() else { return None };
+            let mut members = Vec::with_capacity(pairs.len());
+            for &[member, score] in pairs {
+                let score = match score {
+                    Stored::Number(whole) => whole as f64,
+                    Stored::Text(text) => parse_f64(text).filter(|score| !score.is_nan())?,
+                };
+                members.push((member, score));
+            }
+            reader.filled(Zset::of_members(&members, reader.limits)?, pairs.is_empty())
+        })
     }
 
     fn score(&mut self) -> Option<f64> {
@@ -352,12 +361,26 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Reads elements that are packed into a string. Each takes `beside` bytes of the budget in
-    /// addition to its own.
-    fn packed(&mut self, read: fn(&[u8]) -> Option<Elements>, beside: usize) -> Option<Elements> {
-        let elements = read(&self.bytes()?)?;
-        self.charge(elements.iter().map(|e| e.len() + beside).sum())?;
-        Some(elements)
+    /// Reads elements that are packed into a string, and builds something of them. Each takes `beside` bytes of
+    /// the budget in addition to its own.
+    fn packed<T>(
+        &mut self,
+        packing: Packing,
+        beside: usize,
+        build: impl FnOnce(&mut Self, &[Stored<'_>]) -> Option<T>,
+    ) -> Option<T> {
+        let bytes = self.bytes()?;
+        let texts = match packing {
+            Packing::Listpack => None,
+            Packing::Ziplist => Some(ziplist::read_ziplist(&bytes)?),
+            Packing::Zipmap => Some(ziplist::read_zipmap(&bytes)?),
+        };
+        let elements = match &texts {
+            Some(texts) => texts.iter().map(|text| Stored::new(text)).collect(),
+            None => listpack::read(&bytes)?,
+        };
+        self.charge(elements.iter().map(|it| it.text_len() + beside).sum())?;
+        build(self, &elements)
     }
 
     /// Reads a string that is part of the value.

@@ -1,10 +1,13 @@
 //! Writes values like Redis 7.0 does (rdb.c `rdbSaveObjectType`, `rdbSaveObject`).
 
+use std::collections::VecDeque;
+use std::ops::Range;
+
 use super::read::{ELEMENT, LIST_ELEMENT};
 use super::{Dialect, UNFOLDED, kind, lzf, opcode, ziplist};
 use crate::data::containers::listpack::Writer;
 use crate::data::{
-    Element, EncodingLimits, Hash, List, Outline, Set, StrRef, Stream, StreamId, StreamPart, ValuePart,
+    EncodingLimits, Hash, List, Outline, Set, StrRef, Stream, StreamId, StreamPart, UseNote, ValuePart,
     ValueRef, Zset,
 };
 use crate::resp::{parse_i64, score_text};
@@ -34,14 +37,32 @@ pub(super) struct Output<'a> {
     /// is compressed only as far as [`super::unfolded`] allows reading it again.
     pub(super) folded: usize,
     pub(super) dialect: Dialect,
+    /// If present, nothing is compressed. This gets the places of the strings that may be compressed later.
+    pub(super) later: Option<&'a mut VecDeque<Range<usize>>>,
 }
 
-/// Returns the memory that the reader counts for these elements.
-fn charge<'a>(elements: impl Iterator<Item = Element<'a>>) -> usize {
-    elements.map(|e| e.len() + ELEMENT).sum()
-}
+impl<'a> Output<'a> {
+    /// Returns an output that adds to `bytes`, and compresses without restriction if at all.
+    pub(super) fn new(bytes: Vec<u8>, compress: bool, limits: &'a EncodingLimits, dialect: Dialect) -> Self {
+        Self { bytes, compress, limits, key: None, folded: usize::MAX, dialect, later: None }
+    }
 
-impl Output<'_> {
+    /// Writes the expiry and the last use of the next key.
+    pub(super) fn before_key(&mut self, expiry: Option<i64>, used: Option<UseNote>) {
+        if let Some(when) = expiry {
+            self.bytes.push(opcode::EXPIRY_MS);
+            self.bytes.extend_from_slice(&when.to_le_bytes());
+        }
+        match used {
+            Some(UseNote::IdleSeconds(seconds)) => {
+                self.bytes.push(opcode::IDLE);
+                self.len(seconds as usize);
+            }
+            Some(UseNote::Frequency(count)) => self.bytes.extend([opcode::FREQUENCY, count]),
+            None => {}
+        }
+    }
+
     fn kind(&mut self, kind: u8) {
         self.bytes.push(kind);
         if let Some(key) = self.key.take() {
@@ -103,12 +124,17 @@ impl Output<'_> {
 
     /// Writes a hash without the expiry of its fields.
     pub(super) fn plain_hash(&mut self, hash: &Hash) {
-        if hash.is_packed() && fits_listpack(hash.fields().map(|(f, v)| f.len() + v.len())) {
+        // A row takes at least two bytes for a pair, and at least a sixth of the length of its texts.
+        let is_small = hash.memory() < 1 << 20;
+        if let Some(items) = hash.packed_items()
+            && (is_small || fits_listpack(hash.fields().map(|(f, v)| f.len() + v.len())))
+        {
             self.kind(kind::HASH_LISTPACK);
-            let elements = || hash.fields().flat_map(|(f, v)| [f, v]);
-            let mut writer = Writer::new();
-            elements().for_each(|e| writer.push(&e));
-            let charge = charge(elements());
+            let (mut writer, mut charge) = (Writer::roomy(), 0);
+            for item in items {
+                writer.push_stored(item);
+                charge += item.text_len() + ELEMENT;
+            }
             return self.packed(&writer.finish(), charge, charge);
         }
         self.start(Outline::Hash(hash.len()));
@@ -130,7 +156,7 @@ impl Output<'_> {
     fn zset(&mut self, zset: &Zset) {
         if zset.is_packed() && fits_listpack(zset.members().map(|(m, _)| m.len())) {
             self.kind(kind::ZSET_LISTPACK);
-            let (mut writer, mut charge) = (Writer::new(), 0);
+            let (mut writer, mut charge) = (Writer::roomy(), 0);
             for (member, score) in zset.members() {
                 let score = score_text(score);
                 writer.push(&member);
@@ -234,7 +260,7 @@ impl Output<'_> {
     fn list(&mut self, list: &List) {
         self.kind(kind::LIST_QUICKLIST_2);
         let mut nodes: Vec<(Vec<u8>, usize)> = Vec::new();
-        let (mut node, mut charge) = (Writer::new(), 0);
+        let (mut node, mut charge) = (Writer::roomy(), 0);
         for element in list.elements() {
             if node.count() > 0 && !self.fits(&node, element.len()) {
                 let full = std::mem::replace(&mut node, Writer::new());
@@ -274,13 +300,8 @@ impl Output<'_> {
     /// Uncompressed elements are always within the budget, because the smallest ones take two
     /// bytes.
     fn packed(&mut self, bytes: &[u8], charge: usize, whole: usize) {
-        match self
-            .by_lzf(bytes)
-            .filter(|p| whole <= self.folded || charge <= p.len().saturating_mul(UNFOLDED))
-        {
-            Some(packed) => self.compressed(&packed, bytes.len()),
-            None => self.plain(bytes),
-        }
+        let is_free = whole <= self.folded;
+        self.shrunk(bytes, |packed| is_free || charge <= packed.saturating_mul(UNFOLDED));
     }
 
     fn str(&mut self, s: StrRef<'_>) {
@@ -307,23 +328,24 @@ impl Output<'_> {
             }
             return;
         }
-        match self.by_lzf(bytes) {
-            Some(packed) => self.compressed(&packed, bytes.len()),
+        self.shrunk(bytes, |_| true);
+    }
+
+    /// Writes a string. It is compressed if that is turned on and gives a shorter length that is `allowed`.
+    #[inline]
+    fn shrunk(&mut self, bytes: &[u8], allowed: impl FnOnce(usize) -> bool) {
+        if !self.compress || !(MIN_COMPRESSED + 1..=MAX_COMPRESSED).contains(&bytes.len()) {
+            return self.plain(bytes);
+        }
+        let start = self.bytes.len();
+        if self.later.is_some() {
+            self.plain(bytes);
+            return self.later.iter_mut().for_each(|later| later.push_back(start..self.bytes.len()));
+        }
+        match lzf::compress(bytes).filter(|packed| allowed(packed.len())) {
+            Some(packed) => compressed(&mut self.bytes, &packed, bytes.len()),
             None => self.plain(bytes),
         }
-    }
-
-    /// Returns the compressed bytes, if compression is turned on and makes them shorter.
-    fn by_lzf(&self, bytes: &[u8]) -> Option<Vec<u8>> {
-        let may_shrink = self.compress && (MIN_COMPRESSED + 1..=MAX_COMPRESSED).contains(&bytes.len());
-        if may_shrink { lzf::compress(bytes) } else { None }
-    }
-
-    fn compressed(&mut self, packed: &[u8], len: usize) {
-        self.bytes.push(kind::ENCODED_LZF);
-        self.len(packed.len());
-        self.len(len);
-        self.bytes.extend_from_slice(packed);
     }
 
     fn plain(&mut self, bytes: &[u8]) {
@@ -335,19 +357,31 @@ impl Output<'_> {
         self.number(len as u64);
     }
 
-    /// Writes a number in 6, 14, 32 or 64 bits (rdb.c `rdbSaveLen`).
     fn number(&mut self, n: u64) {
-        let out = &mut self.bytes;
-        if n < 1 << 6 {
-            out.push(n as u8);
-        } else if n < 1 << 14 {
-            out.extend_from_slice(&[0x40 | (n >> 8) as u8, n as u8]);
-        } else if let Ok(n) = u32::try_from(n) {
-            out.push(0x80);
-            out.extend_from_slice(&n.to_be_bytes());
-        } else {
-            out.push(0x81);
-            out.extend_from_slice(&n.to_be_bytes());
-        }
+        number(&mut self.bytes, n);
+    }
+}
+
+/// Writes the compressed form of a string of `len` bytes.
+pub(super) fn compressed(out: &mut Vec<u8>, packed: &[u8], len: usize) {
+    out.push(kind::ENCODED_LZF);
+    number(out, packed.len() as u64);
+    number(out, len as u64);
+    out.extend_from_slice(packed);
+}
+
+/// Writes a number in 6, 14, 32 or 64 bits (rdb.c `rdbSaveLen`).
+#[inline]
+fn number(out: &mut Vec<u8>, n: u64) {
+    if n < 1 << 6 {
+        out.push(n as u8);
+    } else if n < 1 << 14 {
+        out.extend_from_slice(&[0x40 | (n >> 8) as u8, n as u8]);
+    } else if let Ok(n) = u32::try_from(n) {
+        out.push(0x80);
+        out.extend_from_slice(&n.to_be_bytes());
+    } else {
+        out.push(0x81);
+        out.extend_from_slice(&n.to_be_bytes());
     }
 }

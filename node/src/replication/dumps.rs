@@ -20,7 +20,7 @@ use crate::engine::{Close, Control, DumpContents, Place, Server, Shared};
 use crate::observe::random_hex;
 use crate::persistence::dump::{Dump, DumpStep};
 use crate::persistence::rdb_load::delay;
-use crate::persistence::{FileReader, FileWriter, Replacement};
+use crate::persistence::{FileReader, FileWriter, RawStep, Replacement, Sealing};
 use crate::rdb::RdbFile;
 use crate::replication::Backlog;
 
@@ -81,40 +81,70 @@ enum Room {
     NoReplica,
 }
 
-/// Makes a dump and hands it to the replicas, through a file if there is one.
-async fn make_dump(shared: Shared, wake: Arc<Notify>, file: Option<Collector>) {
-    let mut reader = None;
-    if let Some(file) = file {
-        match file.collect(&shared, &wake).await {
-            Ok(collected) => {
-                with_server(&shared, |server| server.announce_dump(collected.len()));
-                reader = Some(collected);
-            }
-            Err(why) => with_server(&shared, |server| server.lose_dump(&why)),
-        }
-    }
+/// Where the bytes of a dump come from.
+enum Way {
+    /// They are all ready.
+    Ready,
+    /// A thread seals each piece.
+    Direct(Sealing),
+    /// The dump has to be written to a file first.
+    Collected(Collector),
+    File(FileReader),
+}
+
+/// Makes a dump and hands it to the replicas.
+async fn make_dump(shared: Shared, wake: Arc<Notify>, way: Result<Way, String>) {
+    let way = match way {
+        Ok(Way::Collected(file)) => file.collect(&shared, &wake).await.map(|collected| {
+            with_server(&shared, |server| server.announce_dump(collected.len()));
+            Way::File(collected)
+        }),
+        way => way,
+    };
+    let mut way = way.unwrap_or_else(|why| {
+        with_server(&shared, |server| server.lose_dump(&why));
+        Way::Ready
+    });
     loop {
         match with_server(&shared, |server| server.room_for_dump()) {
             Room::Full => wake.notified().await,
             Room::NoReplica => return,
             Room::Free => {
-                let step = match &mut reader {
-                    None => {
-                        let (step, delay) = with_server(&shared, |server| server.next_of_dump(0));
-                        delay_dump(&shared, &wake, delay).await;
-                        step
-                    }
-                    Some(reader) => match reader.next().await {
+                let step = match &mut way {
+                    Way::Direct(sealing) => next_sealed(&shared, &wake, sealing).await,
+                    Way::File(reader) => Some(match reader.next().await {
                         Ok(Some(piece)) => DumpStep::More(piece),
                         Ok(None) => DumpStep::Done(Vec::new()),
                         Err(_) => DumpStep::Lost,
-                    },
+                    }),
+                    Way::Ready | Way::Collected(_) => Some(DumpStep::Lost),
                 };
-                with_server(&shared, |server| server.add_to_dump(step));
+                if let Some(step) = step {
+                    with_server(&shared, |server| server.add_to_dump(step));
+                }
                 yield_now().await;
             }
         }
     }
+}
+
+/// Returns a piece that is sealed. If there is none, it works on a further one for a turn, or waits.
+async fn next_sealed(shared: &Shared, wake: &Notify, sealing: &mut Sealing) -> Option<DumpStep> {
+    if let Some(step) = sealing.take() {
+        return Some(step);
+    }
+    if !sealing.has_room() {
+        wake.notified().await;
+        return None;
+    }
+    let (step, delay) = with_server(shared, |server| server.next_of_dump(0));
+    delay_dump(shared, wake, delay).await;
+    match step {
+        RawStep::More(piece) => sealing.give(piece?, false),
+        RawStep::Done(piece) => sealing.give(piece, true),
+        RawStep::Lost => return Some(DumpStep::Lost),
+    }
+    None
 }
 
 /// Makes the break that `rdb-key-save-delay` asks for. The break ends early if no replica takes the
@@ -156,11 +186,11 @@ impl Collector {
             let (step, delay) = with_server(shared, |s| s.next_of_dump(self.writer.unwritten()));
             delay_dump(shared, wake, delay).await;
             let (piece, is_last) = match step {
-                DumpStep::More(piece) => (piece, false),
-                DumpStep::Done(piece) => (piece, true),
-                DumpStep::Lost => return Err(LOST.to_owned()),
+                RawStep::More(piece) => (piece, false),
+                RawStep::Done(piece) => (Some(piece), true),
+                RawStep::Lost => return Err(LOST.to_owned()),
             };
-            self.writer.write(piece);
+            piece.into_iter().for_each(|piece| self.writer.write_piece(piece));
             while self.writer.unwritten() > MOST_UNWRITTEN && !self.writer.has_ended() {
                 self.writer.progress().await;
             }
@@ -296,11 +326,21 @@ impl Server<'_> {
             fields.extend(slots.as_ref().map(|text| (crate::rdb::SLOTS_FIELD, text.as_bytes())));
             dump.source = Some(self.start_dump_in(dialect, &fields, Arc::clone(&wake)));
         }
+        let way = match (dump.source.as_ref().map(Dump::seal_later), file) {
+            (sealer, Some(file)) => {
+                file.writer.seal_with(sealer.unwrap_or_default());
+                Ok(Way::Collected(file))
+            }
+            (Some(sealer), None) => Sealing::start(sealer, Arc::clone(&wake), &self.control.garbage)
+                .map(Way::Direct)
+                .map_err(|e| format!("its thread can't be started: {e}")),
+            (None, None) => Ok(Way::Ready),
+        };
         self.control.replication.dump = Some(dump);
         self.control.replication.joined = true;
         self.control.aof.renew_mark();
         takers.into_iter().for_each(|client| self.begin_dump_of(client));
-        spawn_local(make_dump(shared, wake, file));
+        spawn_local(make_dump(shared, wake, way));
     }
 
     /// Lets a replica share the current dump, if no replica has got any of it. Returns whether it
@@ -373,18 +413,18 @@ impl Server<'_> {
 
     /// Makes the next piece of the dump, and returns it with the break that has to follow.
     /// `untaken` bytes of the dump wait elsewhere.
-    fn next_of_dump(&mut self, untaken: usize) -> (DumpStep, Duration) {
+    fn next_of_dump(&mut self, untaken: usize) -> (RawStep, Duration) {
         let most = self.control.most_for_replicas();
         let delay = delay(self.control.config.int(key::RDB_KEY_SAVE_DELAY));
-        let Some(dump) = &mut self.control.replication.dump else { return (DumpStep::Lost, Duration::ZERO) };
-        let Some(mut source) = dump.source.take() else { return (DumpStep::Lost, Duration::ZERO) };
+        let Some(dump) = &mut self.control.replication.dump else { return (RawStep::Lost, Duration::ZERO) };
+        let Some(mut source) = dump.source.take() else { return (RawStep::Lost, Duration::ZERO) };
         source.bound(untaken + dump.pieces.len(), most);
         source.limit_keys(if delay.is_zero() { u64::MAX } else { 1 });
         let before = source.taken_keys();
-        let step = self.go_on_with_dump(&mut source);
+        let step = self.encode_dump(&mut source);
         let keys = u32::try_from(source.taken_keys() - before).unwrap_or(u32::MAX);
         if let Some(dump) = &mut self.control.replication.dump
-            && !matches!(step, DumpStep::Done(_))
+            && !matches!(step, RawStep::Done(_))
         {
             dump.source = Some(source);
         }

@@ -88,6 +88,7 @@ impl Server<'_> {
         if stream != before {
             (replication.position, replication.backlog) =
                 (stream.offset, stream.backlog_start.map(Backlog::new));
+            replication.blocks = super::blocks::Blocks::default();
         }
         if !replication.lineage().lacks_write() {
             self.forget_unapplied();

@@ -17,6 +17,7 @@ use slotproof_model::shard::{self, Event, NameCheck, NameReply, Outcome};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
+use super::BLOCKS_CAPABILITY;
 use super::full_sync::receive_dump;
 use super::report::NAME_CAPABILITY;
 use super::{Link, Master, Repeater, with_server};
@@ -318,6 +319,9 @@ async fn shake_hands(
     let me = me.map(|me| format!("{NAME_CAPABILITY}{me}"));
     let mut abilities = vec![&b"REPLCONF"[..], b"capa", b"eof", b"capa", b"psync2"];
     abilities.extend(me.iter().flat_map(|me| [&b"capa"[..], me.as_bytes()]));
+    if shared.borrow().control.knows_blocks() {
+        abilities.extend([b"capa", BLOCKS_CAPABILITY.as_bytes()]);
+    }
     // Valkey sends hashes with expiring fields only to a replica of version 9 or later.
     let version = [&b"REPLCONF"[..], b"version", crate::VALKEY_VERSION.as_bytes()];
     for request in [&port[..], &ip, &abilities, &version] {
@@ -526,8 +530,12 @@ async fn repeat_stream(
             next_ack.as_mut().reset(Instant::now() + Duration::from_secs(1));
             // An acknowledgement of any offset would count for `min-replicas-to-write`.
             if !shared.borrow().control.replication.lineage().lacks_write() {
-                let request =
-                    shared.borrow().control.replication.report.acknowledgement(offset, durable.reached());
+                let control = &shared.borrow().control;
+                let request = control.replication.report.acknowledgement(
+                    offset,
+                    durable.reached(),
+                    control.has_plain_readers(),
+                );
                 wire.offer(&request);
             }
         }

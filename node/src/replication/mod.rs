@@ -8,6 +8,7 @@
 //! The sockets and the bytes are here. The decisions are in [`slotproof_model::shard`].
 
 mod backlog;
+mod blocks;
 mod copy_from_replica;
 mod dumps;
 mod durable;
@@ -37,6 +38,7 @@ use crate::resp::OwnedArgs;
 
 pub use crate::released::replication::*;
 pub use backlog::Backlog;
+pub(crate) use blocks::BLOCKS_CAPABILITY;
 pub(crate) use copy_from_replica::copy_from_replica;
 pub(crate) use durable::{FileWait, NO_AOF};
 pub(crate) use follow::CurrentData;
@@ -72,6 +74,7 @@ pub struct Replication {
     lender: Option<Lender>,
     /// The last part of the stream. Absent until a replica or a loaded file needs it.
     backlog: Option<Backlog>,
+    blocks: blocks::Blocks,
     /// The length of the stream while there is no backlog, in bytes.
     position: u64,
     /// The clients that are replicas, in the order in which they came.
@@ -176,10 +179,13 @@ impl Replication {
     }
 
     /// Returns by how many bytes the backlog exceeds its configured size. Slow replicas need that
-    /// memory, and no key is evicted for it.
+    /// memory, and no key is evicted for it. Of the default size only Redis's default counts, so that a small
+    /// `maxmemory` has as much room for keys as there.
     pub(crate) fn excess(&self, config: &Config) -> usize {
-        let memory = self.backlog.as_ref().map_or(0, Backlog::memory);
-        memory.saturating_sub(backlog_size(config))
+        const DEFAULT: usize = 10 << 20;
+        const OF_REDIS: usize = 1 << 20;
+        let (memory, size) = (self.backlog.as_ref().map_or(0, Backlog::memory), backlog_size(config));
+        memory.saturating_sub(if size == DEFAULT { OF_REDIS } else { size })
     }
 
     /// Notes that the master has asked for the offset of this server.

@@ -10,6 +10,7 @@ use slotproof_model::shard::Event;
 
 use super::backlog::ADOPTED;
 use super::shutdown_failover::asked_successor;
+use crate::data::{KeysAhead, KnownKey};
 use crate::engine::{Call, Command, Flag, MAX_REPEATED_STRING, Place, Server, is_write_of_job, selected_by};
 use crate::net::Client;
 use crate::resp::{Args, Limits, OwnedArgs, Parser, Protocol, Reply, keys_ahead};
@@ -120,6 +121,7 @@ impl Repeater {
     fn pass_on(&mut self, server: &mut Server<'_>, repeated: Cow<'_, [u8]>) {
         self.parsed -= repeated.len();
         server.extend_stream(repeated);
+        server.note_blocks();
         // The append-only file reads the writes too.
         server.hand_over();
     }
@@ -129,19 +131,23 @@ impl Repeater {
     fn repeat(&mut self, server: &mut Server<'_>, input: &[u8], whole: &mut usize) -> Result<bool, String> {
         /// The clock is read once for this number of requests.
         const BETWEEN_LOOKS: u32 = 16;
+        /// It is also read after each request of this number of bytes.
+        const LONG_REQUEST: usize = 4096;
         const TURN: Duration = Duration::from_millis(1);
         let limits = Limits { max_bulk: MAX_REPEATED_STRING, unauthenticated: false };
         let begun = Instant::now();
-        // How many of the next requests have their keys in the processor's cache.
-        let mut prefetched = 0;
+        let mut ahead = KeysAhead::new();
         for count in 1.. {
             let bytes = &input[self.parsed..];
-            if prefetched == 0 && self.parser.wanted() == 0 && !bytes.is_empty() {
-                prefetched = server.data.dbs.get(self.db).map_or(0, |db| db.prefetch(keys_ahead(bytes)));
+            if ahead.is_empty()
+                && self.parser.wanted() == 0
+                && let Some(db) = server.data.dbs.get(self.db)
+            {
+                db.prefetch_hashed(ahead.fill(keys_ahead(bytes), &KnownKey::NONE));
             }
-            prefetched = prefetched.saturating_sub(1);
             let Some(len) = self.parser.parse(bytes, &limits).map_err(|e| e.to_string())? else { break };
             let args = self.parser.args(bytes);
+            let lent = ahead.lend(args.get(1));
             let successor = asked_successor(args);
             if is_write(&args) && successor.is_none() {
                 let end = server.control.replication.position() + (self.parsed + len) as u64;
@@ -160,13 +166,14 @@ impl Repeater {
                     server.note_failed_request(args, why.as_bytes());
                 }
             }
+            drop(lent);
             self.parser.next();
             self.parsed += len;
             if server.control.clients[self.client].multi.is_none() {
                 *whole = self.parsed;
                 server.select_in_stream(self.client, self.db);
             }
-            if count % BETWEEN_LOOKS == 0 && begun.elapsed() >= TURN {
+            if (count % BETWEEN_LOOKS == 0 || len >= LONG_REQUEST) && begun.elapsed() >= TURN {
                 return Ok(true);
             }
         }

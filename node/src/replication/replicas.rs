@@ -272,6 +272,13 @@ impl Server<'_> {
     pub(crate) fn continue_replica(&mut self, client: Place, id: &[u8], offset: i64) -> Option<u64> {
         // Earlier writes are part of the stream.
         self.hand_over();
+        if u64::try_from(offset).is_ok_and(|next| next > 0 && self.control.misses_block(client, next - 1)) {
+            let name = self.control.clients[client].replica_name();
+            self.control.log.notice(&format!(
+                "Replica {name} needs a dump, because it cannot read the blocks of an import"
+            ));
+            return None;
+        }
         let stream = self.stream();
         let result = self.control.replication.lineage().continuation(&stream, id, offset);
         self.control.trace.shard(|| {

@@ -1,7 +1,7 @@
 //! What a cluster node tells its master for hand-overs, in words that other servers ignore.
 //!
 //! It names itself as a capability of REPLCONF. Its report follows the offset of REPLCONF ACK, as pairs
-//! of words: `saving JOB`, `saved JOB` and `fault TEXT`.
+//! of words: `saving JOB`, `saved JOB`, `fault TEXT` and `readers plain`.
 
 use std::collections::BTreeMap;
 
@@ -23,6 +23,8 @@ pub(crate) struct Report {
     pub(crate) imports: BTreeMap<JobName, bool>,
     /// Why it can't write a file that a hand-over needs.
     pub(crate) fault: Option<String>,
+    /// Whether it passes the stream on to a server that cannot read blocks. Only the master's copy has this.
+    pub(crate) has_plain_readers: bool,
 }
 
 impl Report {
@@ -34,6 +36,8 @@ impl Report {
             if words.is(at - 1, "fault") {
                 let text = String::from_utf8_lossy(&value[..value.len().min(MAX_FAULT)]);
                 report.fault = Some(text.replace(char::is_control, " "));
+            } else if words.is(at - 1, "readers") {
+                report.has_plain_readers = true;
             } else if is_saved || words.is(at - 1, "saving") {
                 report.imports.extend(JobName::parse(value).map(|job| (job, is_saved)));
             }
@@ -42,12 +46,18 @@ impl Report {
     }
 
     /// Returns the request that acknowledges an offset. Other servers expect the durable one right after it.
-    pub(super) fn acknowledgement(&self, offset: i64, durable: Option<i64>) -> Vec<u8> {
+    pub(super) fn acknowledgement(
+        &self,
+        offset: i64,
+        durable: Option<i64>,
+        has_plain_readers: bool,
+    ) -> Vec<u8> {
         let durable = durable.map(|offset| offset.to_string());
         let (offset, mut request) = (offset.to_string(), Vec::new());
         let mut words = vec!["REPLCONF", "ACK", &offset];
         words.extend(durable.iter().flat_map(|offset| ["FACK", offset]));
         words.extend(self.fault.iter().flat_map(|why| ["fault", why]));
+        words.extend(["readers", "plain"].into_iter().filter(|_| has_plain_readers));
         for (job, is_saved) in &self.imports {
             words.extend([if *is_saved { "saved" } else { "saving" }, job.as_str()]);
         }

@@ -448,6 +448,15 @@ fn write_bulk(out: &mut Vec<u8>, content: &[u8]) -> Range<usize> {
     start..start + content.len()
 }
 
+/// Writes one word of a request.
+pub(crate) fn write_word(out: &mut Vec<u8>, word: &[u8]) {
+    out.push(b'$');
+    out.extend_from_slice(itoa::Buffer::new().format(word.len()).as_bytes());
+    out.extend_from_slice(b"\r\n");
+    out.extend_from_slice(word);
+    out.extend_from_slice(b"\r\n");
+}
+
 /// Returns the first argument of each command in `input`, which is the key for most commands.
 /// `input` begins with a request. The iterator ends at the first request that is incomplete or not
 /// an array.

@@ -2,6 +2,9 @@
 
 use std::path::PathBuf;
 
+use slotproof_model::migration::JobName;
+use slotproof_node::offline::{Files, write_dump};
+
 use super::crashes::{has_proposed, repeat_until_proposed};
 use super::stage::{A, KEYS, Node, Relay, content, fill, pair, replicas_of};
 use crate::support::folder::Folder;
@@ -236,11 +239,11 @@ fn a_node_does_not_start_with_a_damaged_journal() {
     target.kill();
     let journal = journals(&target).remove(0);
     let whole = std::fs::read(&journal).unwrap();
-    let later = [b"#slotproof-format 3", &whole[19..]].concat();
+    let later = [b"#slotproof-format 4", &whole[19..]].concat();
     for (bytes, why) in [
         (&whole[..whole.len() / 2], "checksum is wrong"),
         (&[], "first line is damaged"),
-        (&later, "version 3"),
+        (&later, "version 4"),
     ] {
         std::fs::write(&journal, bytes).unwrap();
         let log = target.fails_to_start();
@@ -250,6 +253,103 @@ fn a_node_does_not_start_with_a_damaged_journal() {
     std::fs::write(&journal, whole).unwrap();
     restart(&mut target);
     assert_eq!(content(&target), before);
+}
+
+/// Kills a node, and returns the place and the bytes of its journal, which is removed.
+fn lose_journal(node: &mut Node) -> (PathBuf, Vec<u8>) {
+    node.kill();
+    let journal = journals(node).remove(0);
+    let bytes = std::fs::read(&journal).unwrap();
+    std::fs::remove_file(&journal).unwrap();
+    (journal, bytes)
+}
+
+#[test]
+fn a_master_without_its_journal_stays_out_until_it_has_the_file_or_is_overruled() {
+    for (has_snapshot, is_overruled) in [(false, false), (true, false), (false, true), (true, true)] {
+        let (source, mut target) = large_shards(300);
+        let before = content(&source);
+        if has_snapshot {
+            target.ok("SAVE");
+        }
+        hand_over(&source, &target);
+        let (journal, bytes) = lose_journal(&mut target);
+        target.start_until("is missing");
+        let info = target.shows("INFO persistence", "cluster_stays_out:missing-journal");
+        assert!(info.contains(journal.file_name().unwrap().to_str().unwrap()), "{info}");
+        assert!(target.run("GET {a}s").starts_with("-LOADING"));
+        if is_overruled {
+            target.ok("CONFIG SET cluster-start-asks-peers no");
+            target.shows("DBSIZE", if has_snapshot { ":300" } else { ":0" });
+        } else {
+            std::fs::write(&journal, bytes).unwrap();
+            restart(&mut target);
+            assert_eq!(content(&target), before);
+        }
+    }
+}
+
+#[test]
+fn a_snapshot_from_the_middle_of_an_import_needs_the_journal() {
+    let (source, mut target, relay) = masters();
+    source.migrate(&target);
+    relay.has_stopped();
+    target.ok("SAVE");
+    // No further snapshot ends.
+    target.ok("CONFIG SET rdb-key-save-delay 600000000");
+    source.ok("SET {a}late 1");
+    relay.go_on();
+    target.succeeds("handover");
+    lose_journal(&mut target);
+    target.start_until("is missing");
+    target.shows("INFO persistence", "cluster_stays_out:missing-journal");
+}
+
+#[test]
+fn a_master_without_its_journal_copies_its_replica() {
+    let (source, mut target) = large_shards(300);
+    let (replica, before) = (Node::start(""), content(&source));
+    replica.follow(&target, &source);
+    target.ok("SAVE");
+    hand_over(&source, &target);
+    replica.shows("INFO cluster", "handover_open_records:0");
+    lose_journal(&mut target);
+    restart(&mut target);
+    assert_eq!(content(&target), before);
+}
+
+#[test]
+fn no_dump_is_made_from_files_that_lack_a_journal() {
+    let (source, mut target) = large_shards(300);
+    target.ok("SAVE");
+    hand_over(&source, &target);
+    let (journal, bytes) = lose_journal(&mut target);
+    let conf = std::fs::read(target.dir.path().join("nodes.conf")).unwrap();
+    let dump_with = |journals| {
+        let files = Files::Snapshot { dump: Some(target.dir.path().join("dump.rdb")), journals };
+        write_dump(&files, &conf, usize::MAX / 2, &mut Vec::new(), &mut |_| ())
+    };
+    let refusal = dump_with([].into()).unwrap_err();
+    let job = journal.to_str().unwrap().rsplit('-').next().unwrap();
+    assert!(refusal.contains(&format!("the journal of hand-over {job} is missing")), "{refusal}");
+    std::fs::write(&journal, bytes).unwrap();
+    assert_eq!(
+        dump_with([(JobName::parse(job.as_bytes()).unwrap(), journal.clone())].into()),
+        Ok(Vec::new())
+    );
+}
+
+#[test]
+fn a_journal_can_be_sent_to_a_single_server() {
+    let (source, target) = large_shards(300);
+    let before = content(&source);
+    hand_over(&source, &target);
+    let folder = Folder::empty();
+    let server = folder.start("");
+    let mut client = server.client();
+    client.send_raw(&std::fs::read(journals(&target).remove(0)).unwrap());
+    wait_for("the server has the keys", || server.client().run("DBSIZE") == format!(":{}", KEYS.len()));
+    assert_eq!(server.client().run("MGET {a}s {a}n {a}t"), before[0]);
 }
 
 #[test]

@@ -54,6 +54,12 @@ impl Node {
         self.server = spawn(&self.program, &self.options, self.server.port);
     }
 
+    /// Starts a process on the files of a killed one, and returns when its log has this text.
+    pub(super) fn start_until(&mut self, text: &str) {
+        let command = command(&self.program, &self.options);
+        self.server = TestServer::spawn_to(command, self.server.port, text).expect("it runs");
+    }
+
     /// Starts a process on the files of a killed one, and returns its log when it has failed.
     pub(super) fn fails_to_start(&self) -> String {
         let ended = Command::new(&self.program).args(&self.options).output().expect("started");
@@ -175,11 +181,15 @@ impl Node {
 
 /// An option like `SLOTPROOF_NAME=value` sets a variable of the environment.
 fn spawn(program: &std::ffi::OsStr, options: &[String], port: u16) -> TestServer {
+    TestServer::spawn(command(program, options), port)
+}
+
+fn command(program: &std::ffi::OsStr, options: &[String]) -> Command {
     let mut command = Command::new(program);
     let (variables, options): (Vec<_>, Vec<_>) = options.iter().partition(|it| it.starts_with("SLOTPROOF_"));
     command.envs(variables.iter().filter_map(|it| it.split_once('=')));
     command.args(["--save", ""]).args(options);
-    TestServer::spawn(command, port)
+    command
 }
 
 /// Sends a request without waiting for a reply.

@@ -129,7 +129,7 @@ impl TestServer {
     }
 
     /// Starts a server, and reads its log up to a line with this text.
-    fn spawn_to(mut command: Command, port: u16, text: &str) -> Result<Self, String> {
+    pub fn spawn_to(mut command: Command, port: u16, text: &str) -> Result<Self, String> {
         let dir = TempDir::new().expect("a directory");
         command.current_dir(dir.path()).stdout(Stdio::piped());
         let mut child = Process::spawn(command).expect("the server starts");

@@ -3,6 +3,7 @@
 //! `proofs/tests/bad_input.rs` call the same functions.
 
 mod aof;
+mod blocks;
 mod bus;
 mod certificates;
 mod handover;

@@ -3,6 +3,7 @@
 use slotproof_node::data::EncodingLimits;
 use slotproof_node::rdb::{BadPayload, RDB_VERSION, crc64, dump, restore, restore_within, unfolded, verify};
 
+use super::blocks::block;
 use super::held;
 
 /// The most bytes of memory that one byte of a payload may take. Compressed listpacks with the
@@ -28,9 +29,18 @@ fn sealed_as(version: u16, value: &[u8]) -> Vec<u8> {
 /// - A restored value stays equal when it is dumped and restored again, compressed or not, and
 ///   keeps its encoding. With other limits of encodings it keeps its type.
 ///
+/// It also uses them as a block of keys, and as the values of two keys in one (`blocks.rs`).
+///
 /// # Panics
 /// If one of these does not hold.
 pub fn payloads(data: &[u8]) {
+    block(data);
+    if let [kind, value @ ..] = data {
+        block(
+            &[&[*kind][..], b"\x01k", value, b"\xfc\x01\0\0\0\0\0\0\x01", &[*kind], b"\x04{k}2", value]
+                .concat(),
+        );
+    }
     let usual = EncodingLimits::default();
     if verify(data).is_ok() {
         check(data, &usual);

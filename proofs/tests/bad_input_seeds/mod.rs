@@ -27,6 +27,7 @@ pub(crate) fn all() -> Vec<(&'static str, String, Vec<u8>)> {
         add("payloads", name, value_of(&dump(&value, true, &EncodingLimits::default())));
     }
     add("payloads", "whole", dump(&Value::string(b"a string"), true, &EncodingLimits::default()));
+    add("payloads", "block", b"\0\x01k\x01v\xfc\x01\0\0\0\0\0\0\x01\x02\x04{k}2\x02\x01a\xc0\x07".to_vec());
     for (name, text) in FILES {
         add("nodes_conf", name, text.replace("\n ", "\n").into_bytes());
     }

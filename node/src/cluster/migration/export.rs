@@ -9,6 +9,7 @@ use slotproof_model::Address;
 use slotproof_model::migration::{End, Job, JobInput, JobName, Message, Stage, Wait};
 use tokio::sync::Notify;
 
+use super::TAKES_BLOCKS;
 use super::snapshot::SlotSnapshot;
 use crate::cluster::Cluster;
 use crate::cluster::bus::tasks::Node;
@@ -38,6 +39,7 @@ struct Stream {
     target: String,
     /// The number of the last probe that the target has answered.
     answered: Option<u64>,
+    takes_blocks: bool,
 }
 
 /// What the task does after a turn.
@@ -68,7 +70,9 @@ pub(super) async fn run(shared: Shared, node: Node, job: JobName, address: Addre
     };
     let target = node.borrow().describe_peer(job);
     let mut stream = match open(dialer, login, &address, Duration::from_secs(limit)).await {
-        Ok(client) => Stream { client, piece: Vec::new(), sent: 0, target, answered: None },
+        Ok(client) => {
+            Stream { client, piece: Vec::new(), sent: 0, target, answered: None, takes_blocks: false }
+        }
         Err(reason) => return lose(Lost(Some(reason))),
     };
     loop {
@@ -158,6 +162,7 @@ impl Stream {
             _ => Message::Unknown,
         };
         self.answered = probe_number(parser.args(rest)).or(self.answered);
+        self.takes_blocks |= parser.args(rest).iter().eq(TAKES_BLOCKS.map(str::as_bytes));
         self.client.consume(len);
         Ok(Some(message))
     }
@@ -259,7 +264,11 @@ impl Cluster {
                 }
             }
             // The writes wait until the batch has ended, and the next batch waits for them.
-            let piece = match transfer.snapshot.as_mut().and_then(|snapshot| snapshot.next(server)) {
+            let piece = match transfer
+                .snapshot
+                .as_mut()
+                .and_then(|snapshot| snapshot.next(server, stream.takes_blocks))
+            {
                 Some((piece, Progress::More)) => Some(piece),
                 Some((mut piece, Progress::Done)) => {
                     transfer.snapshot = None;

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `commands.rs` | the subcommands of CLUSTER, and the log of jobs |
 //! | `export.rs` | the connection of a source |
-//! | `snapshot.rs` | the keys of the slots as requests |
+//! | `snapshot.rs` | the keys of the slots as blocks or requests |
 //! | `attend.rs` | timers and acknowledgements |
 //! | `waits.rs` | the waits of a hand-over, with `probes.rs` for the lag and `replicas.rs` for the shard |
 //! | `counters.rs` | the fields of INFO |
@@ -45,6 +45,9 @@ use waits::Waits;
 
 /// How many ended jobs CLUSTER GETSLOTMIGRATIONS shows.
 const MOST_ENDED: usize = 1000;
+
+/// The request with which a target offers to take blocks. A source that has none ignores it.
+const TAKES_BLOCKS: [&str; 4] = ["CLUSTER", "SYNCSLOTS", "CAPA", "BLOCKS"];
 
 /// What the shell keeps for the jobs.
 #[derive(Default)]
@@ -383,7 +386,18 @@ impl Cluster {
     fn send_message(&self, server: &mut Server<'_>, job: JobName, message: &Message) {
         match (message.words(job), self.client_of(server, &job)) {
             (Some(words), _) => self.send_words(server, job, &words),
-            (None, Some(client)) if *message == Message::Offered => server.send(client, b"+OK handover\r\n"),
+            (None, Some(client)) if *message == Message::Offered => {
+                let mut reply = b"+OK handover\r\n".to_vec();
+                // Only a Slotproof node, which greets on the bus, is known to expect anything behind the reply.
+                let source = self.core.job(&job).and_then(|job| job.peer);
+                if source.is_some_and(|id| self.greeted_link(&id).is_some())
+                    && server.control.knows_blocks()
+                    && server.control.clients[client].has_all_rights()
+                {
+                    write_request(&mut reply, TAKES_BLOCKS.iter());
+                }
+                server.send(client, &reply);
+            }
             (None, Some(client)) => server.send(client, b"+OK\r\n"),
             (None, None) => {}
         }

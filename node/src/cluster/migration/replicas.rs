@@ -120,6 +120,10 @@ impl Cluster {
         let imports =
             copied.map(|job| (job.name, job.stage == Stage::Saved || is_journalled(&job.name))).collect();
         let of_files = || self.transfers.open.values().find_map(|transfer| transfer.waits.fault.clone());
-        server.control.set_report(Report { imports, fault: self.config_fault().or_else(of_files) });
+        server.control.set_report(Report {
+            imports,
+            fault: self.config_fault().or_else(of_files),
+            ..Report::default()
+        });
     }
 }

@@ -1,5 +1,5 @@
-//! The keys of an export, as requests that Redis 7.0 and Valkey can execute. So one form serves
-//! each target, its replicas and its append-only file.
+//! The keys of an export. A target that has offered to take [blocks](crate::rdb::read_block) gets its small keys,
+//! and the entries of large streams, in that form. All other keys become requests that Redis 7.0 and Valkey can execute:
 //!
 //! | value | requests |
 //! |---|---|
@@ -17,9 +17,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use slotproof_model::{SLOTS, Slot, SlotSet, key_slot};
 
-use crate::data::{EncodingLimits, Outline, Progress, SetAside, SnapshotSink, UseNote, ValuePart, ValueRef};
+use crate::data::{
+    EncodingLimits, Outline, Progress, SetAside, SnapshotSink, StreamPart, UseNote, ValuePart, ValueRef,
+};
 use crate::engine::Server;
 use crate::persistence::Requests;
+use crate::rdb::{FULL_BLOCK, add_to_block, block_of_entries};
+use crate::resp::{OwnedArgs, write_request, write_word};
 
 /// A piece has about this number of bytes, and so has an MSET at most.
 const PIECE: usize = 32 * 1024;
@@ -46,7 +50,10 @@ impl SlotSnapshot {
         let encoder = Arc::new(Mutex::new(Encoder {
             bytes: Vec::new(),
             mset: Mset::default(),
+            block: Block::default(),
+            in_blocks: false,
             parts: Requests::default(),
+            large_key: Vec::new(),
             limits: server.data.encoding_limits,
             kept: 0,
             most: server.control.most_for_replicas(),
@@ -83,12 +90,14 @@ impl SlotSnapshot {
     }
 
     /// Returns the next requests, and whether more follow. Returns `None` between two batches.
-    pub(super) fn next(&mut self, server: &mut Server<'_>) -> Option<(Vec<u8>, Progress)> {
+    pub(super) fn next(&mut self, server: &mut Server<'_>, in_blocks: bool) -> Option<(Vec<u8>, Progress)> {
+        self.encoder().in_blocks = in_blocks;
         let mut progress = server.keyspace().go_on_with_snapshot(self.id?);
         if progress == Progress::Done && self.begun.len() < self.slots.len() {
             (self.id, progress) = (None, Progress::More);
         }
-        Some((self.encoder().take(), progress))
+        let is_last = self.id.is_none() || progress != Progress::More;
+        Some((self.encoder().take(is_last), progress))
     }
 
     /// Whether clients have changed more than may wait in memory.
@@ -119,11 +128,7 @@ struct Mset {
 impl Mset {
     fn add(&mut self, word: &[u8]) {
         self.words += 1;
-        self.bytes.push(b'$');
-        self.bytes.extend_from_slice(itoa::Buffer::new().format(word.len()).as_bytes());
-        self.bytes.extend_from_slice(b"\r\n");
-        self.bytes.extend_from_slice(word);
-        self.bytes.extend_from_slice(b"\r\n");
+        write_word(&mut self.bytes, word);
     }
 
     fn finish(&mut self, out: &mut Vec<u8>) {
@@ -135,12 +140,40 @@ impl Mset {
     }
 }
 
+/// Returns the words that carry a block.
+fn request<'a>(key: &'a [u8], block: &'a [u8]) -> [&'a [u8]; 5] {
+    [b"RESTORE", key, b"0", block, b"BLOCK"]
+}
+
+/// A block that is not complete.
+#[derive(Debug, Default)]
+struct Block {
+    slot: Option<Slot>,
+    /// Its first key, which names the slot.
+    key: Vec<u8>,
+    bytes: Vec<u8>,
+}
+
+impl Block {
+    fn finish(&mut self, out: &mut Vec<u8>) {
+        if !self.bytes.is_empty() {
+            out.reserve(self.key.len() + self.bytes.len() + 64);
+            write_request(out, request(&self.key, &self.bytes).iter());
+            self.bytes.clear();
+        }
+    }
+}
+
 /// Writes the requests. Those of different keys may stand in any order.
 #[derive(Debug)]
 struct Encoder {
     bytes: Vec<u8>,
     mset: Mset,
+    block: Block,
+    in_blocks: bool,
+    /// The requests for all other keys, and the key of the last large value.
     parts: Requests,
+    large_key: Vec<u8>,
     limits: EncodingLimits,
     /// How many bytes the snapshot has copied of large values, and not handed over yet.
     kept: usize,
@@ -155,13 +188,30 @@ impl Encoder {
     }
 
     fn weigh(&mut self) {
-        let held = self.ready() + self.kept;
+        let held = self.ready() + self.block.bytes.len() + self.kept;
         self.is_cut |= held > self.most;
         self.aside.resize(held);
     }
 
-    fn take(&mut self) -> Vec<u8> {
+    /// Adds a key to the block of its slot. Returns false if it is too large.
+    fn add_to_block(&mut self, key: &[u8], value: ValueRef<'_>, expiry: Option<i64>) -> bool {
+        let (slot, block) = (Some(key_slot(key)), &mut self.block);
+        if block.slot != slot || block.bytes.len() >= FULL_BLOCK {
+            block.finish(&mut self.bytes);
+        }
+        if block.bytes.is_empty() {
+            block.slot = slot;
+            key.clone_into(&mut block.key);
+        }
+        add_to_block(&mut block.bytes, (key, value, expiry), &self.limits)
+    }
+
+    /// Returns the requests that are ready. An open block waits for the rest of its slot, until the batch ends.
+    fn take(&mut self, ends_batch: bool) -> Vec<u8> {
         self.mset.finish(&mut self.bytes);
+        if ends_batch {
+            self.block.finish(&mut self.bytes);
+        }
         let (mut piece, parts) = (std::mem::take(&mut self.bytes), self.parts.take());
         match piece.is_empty() {
             true => piece = parts,
@@ -174,7 +224,9 @@ impl Encoder {
 
 impl SnapshotSink for Encoder {
     fn add_key(&mut self, key: &[u8], value: ValueRef<'_>, expiry: Option<i64>, _: Option<UseNote>) {
+        let is_in_block = self.in_blocks && self.add_to_block(key, value, expiry);
         match (value, expiry) {
+            _ if is_in_block => {}
             (ValueRef::Str(text), None) => {
                 let slot = Some(key_slot(key));
                 if self.mset.slot != slot || self.mset.bytes.len() >= PIECE {
@@ -192,10 +244,16 @@ impl SnapshotSink for Encoder {
     }
 
     fn start_value(&mut self, key: &[u8], outline: Outline, expiry: Option<i64>, _: Option<UseNote>) {
+        key.clone_into(&mut self.large_key);
         self.parts.start_value(0, key, outline, expiry);
     }
 
     fn add_part(&mut self, part: ValuePart<'_>) {
+        if let ValuePart::Stream(StreamPart::Block { first, listpack }) = part
+            && let Some(block) = self.in_blocks.then(|| block_of_entries(first, listpack)).flatten()
+        {
+            return self.parts.request(OwnedArgs::new(request(&self.large_key, &block)).args());
+        }
         self.parts.add_part(part);
     }
 

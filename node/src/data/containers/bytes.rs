@@ -47,6 +47,17 @@ impl From<Vec<u8>> for Bytes {
 }
 
 impl Bytes {
+    /// Returns this number of zeros.
+    pub(crate) fn zeros(len: usize) -> Self {
+        if len <= INLINE {
+            return Self::Inline(len as u8, [0; INLINE]);
+        }
+        // The compiler must not turn this into calloc, which glibc serves without the cache of the thread.
+        let mut bytes = std::hint::black_box(Vec::with_capacity(len));
+        bytes.resize(len, 0);
+        Self::Heap(bytes.into())
+    }
+
     /// Replaces the bytes `old` by `len` others, and returns those to be filled.
     pub(crate) fn splice(&mut self, old: Range<usize>, len: usize) -> &mut [u8] {
         let (before, end) = (self.len(), old.start + len);

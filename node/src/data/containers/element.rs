@@ -4,11 +4,13 @@
 #![allow(unsafe_code)]
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::fmt;
 use std::ops::Deref;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
+
+use ahash::RandomState;
 
 use crate::data::snapshot::rest::lock;
 use crate::resp::parse_i64;
@@ -23,7 +25,7 @@ pub struct Element<'a> {
 }
 
 /// An element in the form in which it is stored. Each text has one such form.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Stored<'a> {
     Text(&'a [u8]),
     Number(i64),
@@ -34,6 +36,42 @@ impl<'a> Stored<'a> {
     pub(crate) fn new(text: &'a [u8]) -> Self {
         parse_i64(text).map_or(Self::Text(text), Self::Number)
     }
+
+    /// Returns the length of its text.
+    #[inline]
+    pub(crate) fn text_len(self) -> usize {
+        match self {
+            Self::Text(text) => text.len(),
+            Self::Number(n) => {
+                n.unsigned_abs().checked_ilog10().unwrap_or(0) as usize + 1 + usize::from(n < 0)
+            }
+        }
+    }
+
+    /// Calls `visit` with its text.
+    #[inline]
+    pub(crate) fn with_text<T>(self, visit: impl FnOnce(&[u8]) -> T) -> T {
+        match self {
+            Self::Text(text) => visit(text),
+            Self::Number(n) => visit(itoa::Buffer::new().format(n).as_bytes()),
+        }
+    }
+}
+
+/// Whether no two of the items at the multiples of `step` are equal.
+pub(crate) fn are_distinct(items: &[Stored<'_>], step: usize) -> bool {
+    /// Up to this number, comparing all pairs is quicker than a table.
+    const FEW: usize = 16;
+    let all = || items.iter().step_by(step);
+    if items.len() > FEW * step {
+        let mut seen = HashSet::with_capacity_and_hasher(items.len() / step, RandomState::new());
+        return all().all(|item| seen.insert(*item));
+    }
+    let differ = |a: &Stored<'_>, b: &Stored<'_>| match (a, b) {
+        (Stored::Text(a), Stored::Text(b)) => a.last() != b.last() || a != b,
+        _ => a != b,
+    };
+    all().enumerate().all(|(at, item)| all().take(at).all(|earlier| differ(item, earlier)))
 }
 
 /// Returns how many bytes a number needs with its sign: 1 to 8.

@@ -5,9 +5,8 @@
 //!
 //! Streams are stored in this form. Small collections have it only in files and payloads.
 
-use super::element::signed;
+use super::element::{Stored, signed};
 use crate::data::StrRef;
-use crate::resp::parse_i64;
 
 /// The number of bytes before the first element.
 pub(crate) const HEADER: usize = 6;
@@ -29,6 +28,13 @@ impl Writer {
         Self { bytes: vec![0; HEADER], count: 0 }
     }
 
+    /// Like [`Self::new`], with room for a small collection. It is for a listpack that is not kept.
+    pub(crate) fn roomy() -> Self {
+        let mut bytes = Vec::with_capacity(512);
+        bytes.extend_from_slice(&[0; HEADER]);
+        Self { bytes, count: 0 }
+    }
+
     /// Goes on with a listpack that is finished already.
     pub(crate) fn reopen(mut bytes: Vec<u8>) -> Self {
         bytes.pop();
@@ -47,9 +53,14 @@ impl Writer {
 
     /// Adds an element. A decimal number is stored as a number.
     pub(crate) fn push(&mut self, element: &[u8]) {
-        match parse_i64(element) {
-            Some(n) => self.push_int(n),
-            None => self.add(|out| string(out, element)),
+        self.push_stored(Stored::new(element));
+    }
+
+    #[inline]
+    pub(crate) fn push_stored(&mut self, element: Stored<'_>) {
+        match element {
+            Stored::Number(n) => self.push_int(n),
+            Stored::Text(text) => self.add(|out| string(out, text)),
         }
     }
 
@@ -140,6 +151,9 @@ fn back_len(len: usize) -> ([u8; 5], usize) {
 
 /// Appends the size of everything from `start` on.
 fn push_back_len(out: &mut Vec<u8>, start: usize) {
+    if let Ok(size @ ..128) = u8::try_from(out.len() - start) {
+        return out.push(size);
+    }
     let (size, width) = back_len(out.len() - start);
     out.extend_from_slice(&size[..width]);
 }
@@ -250,14 +264,18 @@ pub(crate) fn set_int(bytes: &mut Vec<u8>, at: usize, n: i64) -> usize {
 }
 
 /// Reads all elements. Returns `None` if anything is malformed.
-pub(crate) fn read(bytes: &[u8]) -> Option<Vec<Box<[u8]>>> {
-    let (mut rest, mut all) = (elements(bytes)?, Vec::new());
+pub(crate) fn read(bytes: &[u8]) -> Option<Vec<Stored<'_>>> {
+    let mut rest = elements(bytes)?;
+    let mut all = Vec::with_capacity(usize::from(stored_count(bytes)).min(rest.len() / 2));
     while !rest.is_empty() {
         if all.len() == MAX_ELEMENTS {
             return None;
         }
         let (element, others) = split_first(rest)?;
-        all.push(element.bytes().into_owned().into());
+        all.push(match element {
+            StrRef::Int(n) => Stored::Number(n),
+            StrRef::Fixed(text) | StrRef::Grown(text) => Stored::new(text),
+        });
         rest = others;
     }
     may_have(bytes, all.len()).then_some(all)
@@ -284,7 +302,8 @@ mod tests {
             rest = others;
         }
         assert!(rest.is_empty() && back.iter().rev().eq(words), "the way back");
-        read(&bytes).is_some_and(|all| all.iter().map(|e| e.to_vec()).eq(words.iter().cloned()))
+        read(&bytes)
+            .is_some_and(|all| all.iter().map(|e| e.with_text(<[u8]>::to_vec)).eq(words.iter().cloned()))
     }
 
     #[test]

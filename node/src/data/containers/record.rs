@@ -19,7 +19,7 @@ use std::ptr::NonNull;
 use super::bytes::Bytes;
 use super::element::{number_width, signed};
 use crate::data::types::value::{Str, StrRef, Typed, Value, ValueRef};
-use crate::data::{Hash, List, Set, Stream, Zset, has_expired};
+use crate::data::{Hash, List, Set, Stream, Zset, has_expired, slot_of};
 use crate::memory::defrag::{self, Defrag};
 use crate::memory::{cells, of_array, prefetch, taken};
 
@@ -174,10 +174,10 @@ fn exact_layout(size: usize) -> Layout {
     layout
 }
 
-/// Returns uninitialized memory for a record.
-fn allocate(layout: Layout) -> NonNull<u8> {
+/// Returns uninitialized memory for the record of a key.
+fn allocate(layout: Layout, key: &[u8]) -> NonNull<u8> {
     match layout.size() {
-        size @ ..=cells::LARGEST => cells::allocate(size),
+        size @ ..=cells::LARGEST => cells::allocate(size, slot_of(key)),
         // SAFETY: the size is not zero.
         _ => NonNull::new(unsafe { alloc(layout) }).unwrap_or_else(|| handle_alloc_error(layout)),
     }
@@ -331,7 +331,7 @@ impl Record {
         let end = head.body_at() + size_of::<T>();
         let key_at = wide_key_at(end, key.len());
         head.value = kind_and_words(&mut value, key_at + key.len());
-        let memory = allocate(head.wide_layout(key_at + key.len()));
+        let memory = allocate(head.wide_layout(key_at + key.len()), key);
         // SAFETY: the memory is new, aligned and long enough for the head, the expiry, a `Wide`, the
         // length of a long key, and for the key.
         unsafe {
@@ -367,7 +367,7 @@ impl Record {
         let Some(value) = self.wide_mut() else { return };
         let new = Head { value: kind_and_words(value, key_end), ..old };
         if new.value != old.value {
-            let memory = allocate(new.wide_layout(key_end));
+            let memory = allocate(new.wide_layout(key_end), self.key());
             // SAFETY: the record has the old layout, and `wide_mut` has detached what pointed into it.
             // Both sizes cover all up to the end of the key.
             unsafe {
@@ -394,7 +394,10 @@ impl Record {
         if layout.size() > defrag::LARGEST || is_cell && !unsafe { cells::should_move(old, layout.size()) } {
             return;
         }
-        let new = if is_cell { allocate(layout) } else { defrag::in_gap(layout.size(), || allocate(layout)) };
+        let new = match is_cell {
+            true => defrag::counted(allocate(layout, self.key())),
+            false => defrag::in_gap(layout.size(), || allocate(layout, self.key())),
+        };
         // SAFETY: both allocations have this layout. Only embedded bytes point into the old one, and
         // they get the address of their copy before it is freed.
         unsafe {
@@ -430,7 +433,7 @@ impl Record {
     /// Creates a short record. `head` must contain the lengths of `key` and `value`.
     fn short(head: Head, expiry: i64, key: &[u8], value: &[u8]) -> Self {
         assert!(key.len() == usize::from(head.key) && value.len() == usize::from(head.value));
-        let memory = allocate(head.layout());
+        let memory = allocate(head.layout(), key);
         let record = Self(memory.cast());
         // SAFETY: the memory is new, aligned for a head and an expiry, and as long as the layout
         // says, which is the sum of all that is written, one behind the other.

@@ -107,6 +107,16 @@ fn write<'r>(room: &'r mut [u8], item: Stored<'_>) -> &'r mut [u8] {
 }
 
 impl Row {
+    /// Returns a row with these items.
+    pub(crate) fn of(items: &[Stored<'_>]) -> Self {
+        let len: usize = items.iter().copied().map(size).sum();
+        let start = if len > UNCOUNTED { COUNT } else { 0 };
+        let mut bytes = Bytes::zeros(start + len);
+        bytes[..start].copy_from_slice(&(items.len() as u32).to_le_bytes()[..start]);
+        items.iter().copied().fold(&mut bytes[start..], write);
+        Self(bytes)
+    }
+
     /// Returns the number of items.
     pub(crate) fn len(&self) -> usize {
         match self.0[..self.start()].first_chunk() {

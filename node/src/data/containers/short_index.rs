@@ -97,6 +97,13 @@ impl<W: Word> ShortIndex<W> {
         self.words[start] = entry;
     }
 
+    /// Makes room for further places.
+    pub(super) fn reserve(&mut self, more: u32) {
+        if (self.len + more) * 10 > self.homes * 9 {
+            *self = Self::with_room(&self.entries(), more, self.common);
+        }
+    }
+
     /// Removes a place that the index contains.
     pub(super) fn remove(&mut self, hash: u32, at: u32) {
         let entry = W::new(hash, at);
@@ -190,8 +197,12 @@ impl<W: Word> ShortIndex<W> {
 
     /// Builds an index of sorted entries.
     fn of(entries: &[W], common: u32) -> Self {
+        Self::with_room(entries, 0, common)
+    }
+
+    fn with_room(entries: &[W], more: u32, common: u32) -> Self {
         let len = entries.len() as u32;
-        let homes = len * 5 / 4 + 2;
+        let homes = (len + more) * 5 / 4 + 2;
         let mut index = Self { words: vec![W::GAP; homes as usize], homes, len, common };
         let mut free = 0;
         for &entry in entries {

@@ -175,6 +175,22 @@ impl SlotMap {
         None
     }
 
+    /// Makes room for further keys. The index of a crowded slot grows piece by piece instead.
+    pub(crate) fn reserve(&mut self, more: usize, hasher: &RandomState) {
+        let len = self.len() + more;
+        if len > PLACES as usize {
+            return;
+        }
+        self.records.reserve_exact(more);
+        if len > FEW {
+            let many = self.many.get_or_insert_with(|| Box::new(Many::new(&self.records, hasher)));
+            many.links.reserve_exact(more);
+            if let Form::Short(index) = &mut many.form {
+                index.reserve(more as u32);
+            }
+        }
+    }
+
     /// Adds a key that the slot does not contain.
     pub(crate) fn insert(&mut self, hash: u64, record: Record, hasher: &RandomState) {
         let at = self.len();

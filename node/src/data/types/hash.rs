@@ -5,7 +5,7 @@ use std::ops::Range;
 use super::value::EncodingLimits;
 use crate::data::containers::bytes::Bytes;
 use crate::data::containers::dict::{Dict, Encoding, Entry, ROW_BYTES};
-use crate::data::containers::element::{Element, Stored};
+use crate::data::containers::element::{Element, Stored, are_distinct};
 use crate::data::containers::rank_tree::{Item, RankTree};
 use crate::data::containers::row::{self, Pairs, Row, place};
 use crate::data::has_expired;
@@ -154,6 +154,27 @@ impl Default for Hash {
 }
 
 impl Hash {
+    /// Returns the hash whose fields and values take turns in `items`, or `None` if a field is there twice or
+    /// has no value.
+    pub(crate) fn of_items(items: &[Stored<'_>], limits: &EncodingLimits) -> Option<Self> {
+        let (pairs, []) = items.as_chunks::<2>() else { return None };
+        if pairs.len() <= limits.hash_entries && items.iter().all(|it| it.text_len() <= limits.hash_value) {
+            return are_distinct(items, 2).then(|| Self(Form::Packed(Row::of(items))));
+        }
+        let mut hash = Self::default();
+        hash.reserve(pairs.len());
+        let mut add = |&[field, value]: &[Stored<'_>; 2]| {
+            field.with_text(|field| value.with_text(|value| hash.insert(Entry::new(field, value))))
+        };
+        pairs.iter().all(&mut add).then_some(hash)
+    }
+
+    /// Returns the fields and values in turn, if the hash has its compact form.
+    pub(crate) fn packed_items(&self) -> Option<impl Iterator<Item = Stored<'_>> + Clone> {
+        let Form::Packed(row) = &self.0 else { return None };
+        Some(row.iter().map(row::Item::stored))
+    }
+
     /// Returns the number of fields.
     pub fn len(&self) -> usize {
         match &self.0 {

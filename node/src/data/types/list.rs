@@ -218,6 +218,21 @@ impl List {
         true
     }
 
+    /// Adds elements at the tail.
+    pub(crate) fn extend(&mut self, elements: &[Stored<'_>]) {
+        let len = COUNT + elements.iter().copied().map(size).sum::<usize>();
+        if !self.is_empty() || len > SHORT {
+            return elements.iter().for_each(|it| it.with_text(|element| self.push(End::Right, element)));
+        }
+        let (mut bytes, mut at) = (Bytes::zeros(len), COUNT);
+        bytes[..COUNT].copy_from_slice(&(elements.len() as u16).to_le_bytes());
+        for &element in elements {
+            write(&mut bytes[at..][..size(element)], element);
+            at += size(element);
+        }
+        self.0 = Form::Short(bytes);
+    }
+
     /// Adds an element at one end.
     pub fn push(&mut self, end: End, element: impl AsRef<[u8]>) {
         self.insert(if end == End::Left { 0 } else { self.len() }, element.as_ref());

@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use super::value::EncodingLimits;
 use crate::data::containers::bytes::Bytes;
 use crate::data::containers::dict::{Bare, Dict, ROW_BYTES};
-use crate::data::containers::element::Stored;
+use crate::data::containers::element::{Stored, are_distinct};
 use crate::data::containers::ints::Ints;
 use crate::data::containers::row::{Row, place};
 use crate::data::snapshot::rest::Rests;
@@ -44,6 +44,18 @@ impl Set {
     /// Redis takes for each.
     pub fn of_ints(ints: &[i64], width: u8) -> Self {
         Self(Form::Ints(Ints::new(ints, width)))
+    }
+
+    /// Returns the set with these members, or `None` if one is there twice.
+    pub(crate) fn of_members(members: &[Stored<'_>], limits: &EncodingLimits) -> Option<Self> {
+        let is_row = matches!(members.first(), Some(Stored::Text(_)))
+            && members.len() <= PACKED_MEMBERS
+            && members.iter().all(|it| it.text_len() <= PACKED_LEN);
+        if is_row {
+            return are_distinct(members, 1).then(|| Self(Form::Packed(Row::of(members))));
+        }
+        let mut set = Self::default();
+        members.iter().all(|it| it.with_text(|member| set.add(member, limits))).then_some(set)
     }
 
     /// Returns the integers, ascending, and the number of bytes that Redis takes for each. Returns

@@ -2,7 +2,7 @@
 
 use super::value::EncodingLimits;
 use crate::data::containers::bytes::Bytes;
-use crate::data::containers::element::{Element, Stored, number_width, signed};
+use crate::data::containers::element::{Element, Stored, are_distinct, number_width, signed};
 use crate::data::containers::rank_list::RankList;
 use crate::data::containers::row::{Item, Pairs, Row, place};
 use crate::data::snapshot::rest::Rests;
@@ -58,6 +58,32 @@ fn ranked((member, score): (&[u8], f64)) -> (Element<'_>, f64) {
 }
 
 impl Zset {
+    /// Returns the set with these members, or `None` if one is there twice. No score may be NaN.
+    pub(crate) fn of_members(members: &[(Stored<'_>, f64)], limits: &EncodingLimits) -> Option<Self> {
+        let is_small = members.len() <= limits.zset_entries;
+        let is_before = |(a, low): &(Stored<'_>, f64), (b, high): &(Stored<'_>, f64)| {
+            low < high || low == high && a.with_text(|a| b.with_text(|b| a < b))
+        };
+        if is_small
+            && members.iter().all(|it| it.0.text_len() <= limits.zset_value)
+            && members.is_sorted_by(is_before)
+        {
+            let (mut rooms, mut items) = (vec![[1; 8]; members.len()], Vec::with_capacity(2 * members.len()));
+            for ((member, score), room) in members.iter().zip(&mut rooms) {
+                items.extend([*member, packed(*score, room)]);
+            }
+            return are_distinct(&items, 2).then(|| Self(Form::Packed(Row::of(&items))));
+        }
+        let mut zset = Self::default();
+        if !is_small {
+            zset.convert_to_hashtable();
+        }
+        let mut add = |(member, score): &(Stored<'_>, f64)| {
+            member.with_text(|it| zset.insert(it, *score, limits).is_none())
+        };
+        members.iter().all(&mut add).then_some(zset)
+    }
+
     /// Returns the number of members.
     pub fn len(&self) -> usize {
         match &self.0 {

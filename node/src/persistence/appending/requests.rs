@@ -5,7 +5,7 @@ use std::borrow::Cow;
 
 use crate::data::{EncodingLimits, Outline, StreamPart, ValuePart, ValueRef, unpack};
 use crate::rdb;
-use crate::resp::{Args, score_text, write_request};
+use crate::resp::{Args, score_text, write_request, write_word};
 
 /// A request adds at most this number of elements, as in Redis.
 const ELEMENTS: usize = 64;
@@ -36,9 +36,12 @@ struct Open {
 /// A request that adds something to a value.
 #[derive(Debug)]
 struct Adding {
-    /// The command, the key, and the elements so far.
-    words: Vec<Vec<u8>>,
-    /// How many words a full request has.
+    command: &'static [u8],
+    key: Vec<u8>,
+    /// The words of the elements so far as RESP has them, and their number.
+    encoded: Vec<u8>,
+    words: usize,
+    /// How many such words a full request has.
     most: usize,
     /// How many words belong to one element, and how many bytes the elements have.
     step: usize,
@@ -49,7 +52,7 @@ struct Adding {
 
 impl Adding {
     fn new(key: &[u8], outline: Outline) -> Self {
-        let (command, most): (&[u8], usize) = match outline {
+        let (command, most): (&'static [u8], usize) = match outline {
             Outline::Str(_) => (b"APPEND", 1),
             Outline::List(_) => (b"RPUSH", ELEMENTS),
             Outline::Set(_) => (b"SADD", ELEMENTS),
@@ -58,8 +61,8 @@ impl Adding {
             // Each part of a stream has requests of its own.
             Outline::Stream(_) => (b"XADD", 0),
         };
-        let (words, step) = (vec![command.to_vec(), key.to_vec()], (most / ELEMENTS).max(1));
-        Self { words, most: 2 + most, step, bytes: 0, group: Vec::new() }
+        let (key, step) = (key.to_vec(), (most / ELEMENTS).max(1));
+        Self { command, key, encoded: Vec::new(), words: 0, most, step, bytes: 0, group: Vec::new() }
     }
 
     fn add(&mut self, part: ValuePart<'_>, out: &mut Vec<u8>) {
@@ -80,7 +83,7 @@ impl Adding {
 
     /// Writes the requests for a part of a stream (aof.c `rewriteStreamObject`).
     fn stream_part(&mut self, part: StreamPart<'_>, out: &mut Vec<u8>) {
-        let key = self.words[1].as_slice();
+        let key = self.key.as_slice();
         let mut write = |words: &[&[u8]]| write_request(out, words.iter());
         match part {
             StreamPart::Block { first, listpack } => {
@@ -136,20 +139,21 @@ impl Adding {
 
     /// Adds a word. Writes the request if it is full, and begins another one.
     fn word(&mut self, word: &[u8], out: &mut Vec<u8>) {
-        self.words.push(word.to_vec());
-        self.bytes += word.len();
-        let is_long = self.bytes >= MOST_BYTES && self.words.len().is_multiple_of(self.step);
-        if self.words.len() == self.most || is_long {
+        write_word(&mut self.encoded, word);
+        (self.words, self.bytes) = (self.words + 1, self.bytes + word.len());
+        let is_long = self.bytes >= MOST_BYTES && self.words.is_multiple_of(self.step);
+        if self.words == self.most || is_long {
             self.finish(out);
         }
     }
 
     /// Writes the request, unless it adds nothing.
     fn finish(&mut self, out: &mut Vec<u8>) {
-        if self.words.len() > 2 {
-            write_request(out, self.words.iter());
-            self.words.truncate(2);
-            self.bytes = 0;
+        if self.words > 0 {
+            out.extend_from_slice(format!("*{}\r\n", self.words + 2).as_bytes());
+            [self.command, &self.key].into_iter().for_each(|word| write_word(out, word));
+            out.append(&mut self.encoded);
+            (self.words, self.bytes) = (0, 0);
         }
     }
 }
@@ -215,6 +219,28 @@ impl Requests {
         expiry: Option<i64>,
         limits: &EncodingLimits,
     ) {
+        self.in_one_request(key, value, expiry, limits, false);
+    }
+
+    /// Like [`Self::whole_key`], for a key that may exist.
+    pub(crate) fn replaced_key(
+        &mut self,
+        key: &[u8],
+        value: ValueRef<'_>,
+        expiry: Option<i64>,
+        limits: &EncodingLimits,
+    ) {
+        self.in_one_request(key, value, expiry, limits, true);
+    }
+
+    fn in_one_request(
+        &mut self,
+        key: &[u8],
+        value: ValueRef<'_>,
+        expiry: Option<i64>,
+        limits: &EncodingLimits,
+        replaces: bool,
+    ) {
         let mut digits = itoa::Buffer::new();
         // Both commands take only a positive time, and RESTORE takes 0 for none.
         let time = digits.format(expiry.map_or(0, |when| when.max(1))).as_bytes();
@@ -225,10 +251,16 @@ impl Requests {
             (ValueRef::Str(text), Some(_)) => {
                 write_request(&mut self.bytes, [b"SET", key, &text.bytes(), b"PXAT", time].iter());
             }
-            _ if rdb::has_expiring_fields(value) => self.key(0, key, value, expiry),
+            _ if rdb::has_expiring_fields(value) => {
+                if replaces {
+                    write_request(&mut self.bytes, [b"DEL", key].iter());
+                }
+                self.key(0, key, value, expiry);
+            }
             _ => {
                 let payload = rdb::dump(value, false, limits);
-                write_request(&mut self.bytes, [b"RESTORE", key, time, &payload, b"ABSTTL"].iter());
+                let words = [b"RESTORE", key, time, &payload, b"ABSTTL", b"REPLACE"];
+                write_request(&mut self.bytes, words[..5 + usize::from(replaces)].iter());
             }
         }
     }
@@ -253,7 +285,7 @@ impl Requests {
         self.add_part(ValuePart::Field(field, value));
         if let (Some(when), Some(open)) = (expiry, &mut self.open) {
             open.value.finish(&mut self.bytes);
-            let (key, when) = (open.value.words[1].as_slice(), when.to_string());
+            let (key, when) = (open.value.key.as_slice(), when.to_string());
             write_request(
                 &mut self.bytes,
                 [b"HPEXPIREAT", key, when.as_bytes(), b"FIELDS", b"1", field].iter(),
@@ -268,7 +300,7 @@ impl Requests {
         value.finish(&mut self.bytes);
         if let Some(when) = expiry {
             let when = when.to_string();
-            write_request(&mut self.bytes, [b"PEXPIREAT", &value.words[1][..], when.as_bytes()].iter());
+            write_request(&mut self.bytes, [b"PEXPIREAT", &value.key[..], when.as_bytes()].iter());
         }
     }
 

@@ -14,10 +14,11 @@ use tokio::task::spawn_local;
 use super::groups::Target;
 use super::{Aof, Server, State};
 use crate::config::key;
+use crate::data::Progress;
 use crate::disk;
 use crate::engine::{Call, Shared};
 use crate::persistence::aof::{AppendedFile, Directory, Manifest};
-use crate::persistence::dump::{Dump, DumpStep};
+use crate::persistence::dump::{Dump, RawStep};
 use crate::persistence::rdb_load::delay;
 use crate::persistence::{FileWriter, Replacement};
 
@@ -47,9 +48,7 @@ pub(super) struct Rewrite {
 /// The result of a step of a rewrite.
 struct Step {
     writer: FileWriter,
-    /// The size of the piece that was written, or `None` if the dump is lost.
-    size: Option<usize>,
-    is_last: bool,
+    progress: Progress,
     /// The break that has to follow.
     pause: Duration,
 }
@@ -299,6 +298,7 @@ impl Server<'_> {
         self.spike("fork", began);
         let delay = delay(self.control.config.int(key::RDB_KEY_SAVE_DELAY));
         dump.expect_breaks(delay);
+        writer.seal_with(dump.seal_later());
         let aof = &mut self.control.aof;
         let begins_file = aof.is_on();
         aof.rewrite = Some(Rewrite {
@@ -355,20 +355,19 @@ impl Server<'_> {
     fn go_on_with_rewrite(&mut self, id: u64) -> Option<Step> {
         let mut rewrite = self.control.aof.rewrite.take_if(|rewrite| rewrite.id == id)?;
         let before = rewrite.dump.keys().0;
-        let step = self.go_on_with_dump(&mut rewrite.dump);
+        let step = self.encode_dump(&mut rewrite.dump);
         let keys = u32::try_from(rewrite.dump.keys().0 - before).unwrap_or(u32::MAX);
         let (writer, pause) = (rewrite.writer.clone(), rewrite.delay.saturating_mul(keys));
         self.control.aof.rewrite = Some(rewrite);
         // A client may be waiting because too much of the dump was in memory.
         self.control.aof.ring.notify_one();
-        let (piece, is_last) = match step {
-            DumpStep::More(piece) => (piece, false),
-            DumpStep::Done(piece) => (piece, true),
-            DumpStep::Lost => return Some(Step { writer, size: None, is_last: true, pause }),
+        let (piece, progress) = match step {
+            RawStep::More(piece) => (piece, Progress::More),
+            RawStep::Done(piece) => (Some(piece), Progress::Done),
+            RawStep::Lost => (None, Progress::Lost),
         };
-        let size = Some(piece.len());
-        writer.write(piece);
-        Some(Step { writer, size, is_last, pause })
+        piece.into_iter().for_each(|piece| writer.write_piece(piece));
+        Some(Step { writer, progress, pause })
     }
 
     /// Prepares a manifest that names the new base. Returns what a thread needs to save it, and
@@ -515,13 +514,13 @@ async fn run(shared: Shared, id: u64) {
 
 /// Writes the base and the manifest. Returns `None` if the rewrite has been stopped.
 async fn write(shared: &Shared, id: u64) -> Option<Result<Rewritten, String>> {
-    let (writer, mut size) = loop_over_dump(shared, id).await?;
-    let Some(size) = size.take() else {
+    let Some(writer) = loop_over_dump(shared, id).await? else {
         return Some(Err("Too much was changed at once while the AOF was rewritten".to_owned()));
     };
     if let Err(e) = writer.finish().await {
         return Some(Err(format!("Write error writing append only file on disk: {e}")));
     }
+    let size = writer.written();
     let opened = {
         let engine = shared.borrow();
         let rewrite = engine.control.aof.rewrite.as_ref().filter(|rewrite| rewrite.id == id)?;
@@ -549,18 +548,18 @@ async fn write(shared: &Shared, id: u64) -> Option<Result<Rewritten, String>> {
     )
 }
 
-/// Writes the whole dump. Returns its size, or `None` instead of the size if the dump was lost.
-async fn loop_over_dump(shared: &Shared, id: u64) -> Option<(FileWriter, Option<u64>)> {
-    let mut total = 0;
+/// Gives the whole dump to the writer, and returns that. It is absent if the dump was lost.
+async fn loop_over_dump(shared: &Shared, id: u64) -> Option<Option<FileWriter>> {
     loop {
-        let Step { writer, size, is_last, pause } = shared.borrow_mut().server().go_on_with_rewrite(id)?;
-        let Some(size) = size else { return Some((writer, None)) };
-        total += size as u64;
+        let Step { writer, progress, pause } = shared.borrow_mut().server().go_on_with_rewrite(id)?;
+        if progress == Progress::Lost {
+            return Some(None);
+        }
         if !pause.is_zero() {
             tokio::time::sleep(pause).await;
         }
-        if is_last || writer.has_ended() {
-            return Some((writer, Some(total)));
+        if progress == Progress::Done || writer.has_ended() {
+            return Some(Some(writer));
         }
         tokio::task::yield_now().await;
         while writer.unwritten() > MOST_UNWRITTEN && !writer.has_ended() {

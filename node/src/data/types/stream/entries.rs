@@ -316,6 +316,18 @@ impl Entries {
         Some(())
     }
 
+    /// Adds the entries of a block as XADD would add each. Returns `None`, and changes nothing, if it has none or
+    /// [`Self::add_block`] refuses it.
+    pub(crate) fn append_block(&mut self, first: StreamId, bytes: &[u8]) -> Option<()> {
+        let before = self.len;
+        self.add_block(first, bytes).filter(|()| self.len > before)?;
+        self.added = self.added.saturating_add((self.len - before) as i64);
+        if before == 0 {
+            self.find_first();
+        }
+        Some(())
+    }
+
     /// Sets the counters that were read from a file, after all blocks. Returns `None` if they do not
     /// fit the entries.
     pub(super) fn complete(
