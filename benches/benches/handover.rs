@@ -4,25 +4,32 @@
 //! The model runs the same job, from the states that the nodes show. After each run the nodes must agree
 //! with it about the owner of the slot, its config epoch, and the node that has deleted its keys.
 //! The line `model` has only the steps of both nodes. It copies no key, and writes no file.
+//!
+//! The model also predicts the messages, the round trips and the fsyncs of one job. Keys, heartbeats, probes of the
+//! lag and calls that a timer repeats do not count as messages.
 #![allow(missing_docs)]
 
 mod common;
+#[path = "common/counts.rs"]
+mod counts;
 #[path = "common/servers.rs"]
 mod servers;
 
 use std::collections::VecDeque;
 use std::process::ExitCode;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use counts::{Costs, Log};
 use criterion::{BatchSize, BenchmarkId, Criterion, criterion_group};
 use slotproof::admin::resp::Value;
 use slotproof::lab::cluster::{Cluster, Node, PATIENCE, Program};
-use slotproof_model::migration::{JobCommand, JobEffect, JobInput, Message};
+use slotproof_model::migration::{Call, JobCommand, JobEffect, JobInput, Message};
 use slotproof_model::recipe::Atomic;
 use slotproof_model::shard::info_field;
 use slotproof_model::{
     Body, Config, Dice, Effect, Effects, Heartbeat, Input, Keyspace, Link, NodeState, Receipt, Rules, Slot,
-    Timer, key_slot, nodes_conf,
+    Timer, key_slot, nodes_conf, wire,
 };
 
 /// Counts the memory of the nodes, which are processes of this program.
@@ -84,39 +91,103 @@ fn started(node: &Node, config: &Config) -> NodeState {
     state
 }
 
-/// Runs the job in the model, and returns the views of the source and of the target after it.
-fn predict(states: &mut [NodeState; 2], config: &Config, keys: u64) -> [View; 2] {
-    let (words, mut held) = (move_to(states[1].me().as_str()), [Keys(keys), Keys(0)]);
-    let words: Vec<&[u8]> = words[1..].iter().map(|word| word.as_bytes()).collect();
-    let command = JobCommand::parse(&words).expect("well formed").expect("a command");
-    let mut inputs = VecDeque::from([(0, JobInput::Command { command, dice: Dice::Least })]);
-    while let Some((at, input)) = inputs.pop_front() {
-        states[at].job_step_promptly(config, input, &held[at], &mut Effects::new());
-        for effect in states[at].take_job_effects() {
-            let input = match effect {
-                JobEffect::Send { message, .. } if message.opens() => JobInput::Opened(message),
-                JobEffect::Send { job, message } => JobInput::Received { job, message },
-                JobEffect::Call { call, .. } => JobInput::Called { from: states[at].me(), call },
-                JobEffect::SendSnapshot { job, .. } => {
-                    // The target has accepted the job, so the keys may arrive at once.
-                    held[1].0 = keys;
-                    JobInput::Received { job, message: Message::SnapshotEof }
+/// Returns the name of a call, if it is a part of the vote.
+fn name_of_vote(call: &Call) -> Option<String> {
+    let name = format!("{call:?}").split(' ').next()?.to_uppercase();
+    ["PREPARE", "PROMISE", "ACCEPT", "ACCEPTED"].contains(&&*name).then_some(name)
+}
+
+/// The source (0) and the target (1) in the model.
+struct Model<'a> {
+    states: &'a mut [NodeState; 2],
+    config: &'a Config,
+    held: [Keys; 2],
+    costs: Costs,
+    /// DECIDED, and the calls that the target sends with it.
+    outcome: Vec<JobInput>,
+}
+
+impl Model<'_> {
+    /// Gives an input to a node, and delivers all messages that follow from it, except those with the outcome.
+    fn deliver(&mut self, at: usize, input: JobInput) {
+        let mut inputs = VecDeque::from([(at, input)]);
+        while let Some((at, input)) = inputs.pop_front() {
+            self.step(at, |state, config, keys, out| state.job_step(config, input, keys, out));
+            for effect in self.states[at].take_job_effects() {
+                let (job, message) = match effect {
+                    JobEffect::Send { job, message } => (job, message),
+                    JobEffect::SendSnapshot { job, .. } => {
+                        // The target has accepted the job, so the keys may arrive at once.
+                        self.held[1].0 = self.held[0].0;
+                        (job, Message::SnapshotEof)
+                    }
+                    JobEffect::Call { call, .. } if !self.outcome.is_empty() => {
+                        self.outcome.push(JobInput::Called { from: self.states[at].me(), call });
+                        continue;
+                    }
+                    JobEffect::Call { call, .. } => {
+                        self.costs.messages.extend(name_of_vote(&call).map(|name| (at, name)));
+                        inputs.push_back((1 - at, JobInput::Called { from: self.states[at].me(), call }));
+                        continue;
+                    }
+                    _ => continue,
+                };
+                let name = message.words(job).map_or("+OK".into(), |mut words| words.swap_remove(0));
+                self.costs.messages.push((at, name));
+                match message {
+                    Message::Decided(_) => self.outcome.push(JobInput::Received { job, message }),
+                    _ if message.opens() => inputs.push_back((1 - at, JobInput::Opened(message))),
+                    _ => inputs.push_back((1 - at, JobInput::Received { job, message })),
                 }
-                _ => continue,
-            };
-            inputs.push_back((1 - at, input));
+            }
         }
     }
-    // The source deletes its keys when it hears the claim of the target.
-    let body = Body::Heartbeat { kind: Heartbeat::Ping, gossip: Vec::new(), hostname: None };
-    let message = Box::new(slotproof_model::Message { header: states[1].header(config), body });
-    let (link, mut out) = (Link::Inbound(Some(states[1].me())), Effects::new());
-    let claim = Input::Receive { link, message, receipt: Receipt::default(), dice: Dice::Least };
-    states[0].step(config, claim, &held[0], &mut out);
-    if out.0.contains(&Effect::DropKeys(slot())) {
-        held[0].0 = 0;
+
+    /// Takes a step, and lets the jobs proceed in a second one. A node saves each by itself.
+    fn step(&mut self, at: usize, first: impl FnOnce(&mut NodeState, &Config, &Keys, &mut Effects)) {
+        let mut outs = [Effects::new(), Effects::new()];
+        first(&mut self.states[at], self.config, &self.held[at], &mut outs[0]);
+        self.states[at].proceed_promptly(self.config, &self.held[at], &mut outs[1]);
+        for out in outs {
+            self.costs.note_saves(at, &out);
+            if out.0.contains(&Effect::DropKeys(slot())) {
+                self.held[at].0 = 0;
+            }
+        }
     }
-    [0, 1].map(|at| view(&states[at], held[at].0))
+
+    /// The source hears the claim of the target, without which it deletes no key.
+    fn claim(&mut self) {
+        let body = Body::Heartbeat { kind: Heartbeat::Ping, gossip: Vec::new(), hostname: None };
+        let message = Box::new(slotproof_model::Message { header: self.states[1].header(self.config), body });
+        let link = Link::Inbound(Some(self.states[1].me()));
+        let claim = Input::Receive { link, message, receipt: Receipt::default(), dice: Dice::Least };
+        self.step(0, |state, config, keys, out| state.step(config, claim, keys, out));
+    }
+}
+
+/// Runs the job in the model. Returns the views of the source and of the target after it, and its costs.
+///
+/// On the bus the target sends its claim and two calls. `overtaking` says how many of them arrive before DECIDED.
+fn predict(states: &mut [NodeState; 2], config: &Config, keys: u64, overtaking: usize) -> ([View; 2], Costs) {
+    let words = move_to(states[1].me().as_str());
+    let words: Vec<&[u8]> = words[1..].iter().map(|word| word.as_bytes()).collect();
+    let command = JobCommand::parse(&words).expect("well formed").expect("a command");
+    let mut model =
+        Model { states, config, held: [Keys(keys), Keys(0)], costs: Costs::default(), outcome: Vec::new() };
+    model.deliver(0, JobInput::Command { command, dice: Dice::Least });
+    let mut arrivals = Vec::from_iter(std::mem::take(&mut model.outcome).into_iter().map(Some));
+    let decided = arrivals[0].take();
+    arrivals.insert(overtaking.min(arrivals.len()), decided);
+    for arrival in arrivals {
+        match arrival {
+            Some(input) => model.deliver(0, input),
+            None => model.claim(),
+        }
+    }
+    // A node asks whether its record is needed, and then forgets it. The source does so first.
+    [0, 0, 1, 1].into_iter().for_each(|at| model.deliver(at, JobInput::Tidy));
+    ([0, 1].map(|at| view(&model.states[at], model.held[at].0)), model.costs)
 }
 
 fn count(node: &Node) -> u64 {
@@ -168,7 +239,7 @@ impl Pair {
     fn round(&mut self, keys: u64) -> Duration {
         let (config, nodes) = (config(), self.nodes());
         let predicted = (self.atomic == Atomic::HandOver)
-            .then(|| predict(&mut nodes.map(|node| started(node, &config)), &config, keys));
+            .then(|| predict(&mut nodes.map(|node| started(node, &config)), &config, keys, 0).0);
         let took = self.move_slot();
         assert_eq!(count(nodes[1]), keys, "the keys at the target");
         if let Some(predicted) = predicted {
@@ -210,8 +281,57 @@ impl Pair {
     }
 }
 
+/// Names the messages on the connection of a job.
+fn message(bytes: &[u8]) -> Option<(usize, Option<String>)> {
+    let (len, words) = counts::resp(bytes)?;
+    let name = match words[..] {
+        [b"+OK handover"] => Some(&b"+OK"[..]),
+        [b"CLUSTER", b"SYNCSLOTS", name, ..] => Some(name).filter(|name| !matches!(*name, b"ACK" | b"CAPA")),
+        _ => None,
+    };
+    Some((len, name.map(|name| String::from_utf8_lossy(name).into_owned())))
+}
+
+/// Names the calls of the vote on the bus.
+fn call(bytes: &[u8]) -> Option<(usize, Option<String>)> {
+    let frame = bytes.get(..u32::from_be_bytes(*bytes.get(4..)?.first_chunk()?) as usize)?;
+    let call = wire::decode(frame).ok().and_then(|message| Call::from_body(&message.body)?.ok());
+    Some((frame.len(), call.as_ref().and_then(name_of_vote)))
+}
+
+/// Runs one job between nodes that announce relays, and compares its costs with those in the model.
+fn count_costs(program: &Program) {
+    const KEYS: usize = 100;
+    let (cluster, log, config) =
+        (Cluster::start(2, program, &[], false).expect("two nodes"), Log::default(), config());
+    let owner = usize::from(u16::from(slot()) >= 8192);
+    for (side, node) in [owner, 1 - owner].map(|at| &cluster.nodes[at]).into_iter().enumerate() {
+        let port = counts::relay(side, node.port, message, &log, &Arc::default());
+        let bus = counts::relay(side, node.bus_port(), call, &log, &Arc::default());
+        node.ask(&format!("CONFIG SET cluster-announce-port {port} cluster-announce-bus-port {bus}"))
+            .expect("OK");
+    }
+    cluster.form(2).expect("a cluster");
+    let pair = Pair { name: "ours", cluster, atomic: Atomic::HandOver, owner };
+    pair.fill(servers::Load::of_small_keys(KEYS));
+    let states = pair.nodes().map(|node| started(node, &config));
+    let predicted = [0, 1, 2, 3].map(|it| predict(&mut states.clone(), &config, KEYS as u64, it).1);
+    let before = pair.nodes().map(counts::fsyncs);
+    pair.move_slot();
+    let (after, mut messages) = (pair.nodes().map(counts::fsyncs), Vec::new());
+    for message in log.lock().expect("the log").iter() {
+        let is_repeated = message.1.starts_with("ACCEPT") && messages.contains(message);
+        messages.extend((!is_repeated).then(|| message.clone()));
+    }
+    let counted = Costs { messages, fsyncs: [0, 1].map(|at| after[at] - before[at]) };
+    assert!(predicted.iter().all(|it| *it == predicted[0]), "the order changes the costs: {predicted:?}");
+    counts::report("handover", "a hand-over of 100 keys", &predicted[0], &counted);
+}
+
 fn benches(c: &mut Criterion) {
-    let mut pairs = Vec::from_iter(servers::installed().into_iter().filter_map(Pair::start));
+    let installed = servers::installed();
+    count_costs(&installed[0].1);
+    let mut pairs = Vec::from_iter(installed.into_iter().filter_map(Pair::start));
     servers::groups(c, "handover", [100, 1000, 10_000], |group, load, has_model| {
         let keys = load.keys as u64;
         for pair in &mut pairs {
@@ -226,7 +346,7 @@ fn benches(c: &mut Criterion) {
             group.bench_function(BenchmarkId::new("model", keys), |b| {
                 b.iter_batched_ref(
                     || states.clone(),
-                    |it| predict(it, &config, keys),
+                    |it| predict(it, &config, keys, 0),
                     BatchSize::PerIteration,
                 );
             });

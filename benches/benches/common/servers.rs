@@ -34,6 +34,11 @@ pub(crate) struct Load {
 }
 
 impl Load {
+    /// Returns this number of keys with values of 64 bytes.
+    pub(crate) fn of_small_keys(keys: usize) -> Self {
+        Self { keys, bytes: 64, parameter: keys }
+    }
+
     /// Returns a value, which has random hexadecimal digits.
     pub(crate) fn value(self) -> String {
         let digits =
@@ -50,7 +55,7 @@ pub(crate) fn groups(
     counts: [usize; 3],
     mut measure: impl FnMut(&mut BenchmarkGroup<'_, WallTime>, Load, bool),
 ) {
-    let by_count = counts.map(|keys| Load { keys, bytes: 64, parameter: keys });
+    let by_count = counts.map(Load::of_small_keys);
     let by_size = [1, 8, 64].map(|kib| Load { keys: 100, bytes: kib << 10, parameter: kib });
     for (loads, is_first) in [(by_count, true), (by_size, false)] {
         let mut group = c.benchmark_group(if is_first { name.to_owned() } else { format!("{name}_kb") });
