@@ -126,6 +126,53 @@ fn bench_sweeps_commands_and_chosen_shapes() -> io::Result<()> {
 }
 
 #[test]
+#[cfg_attr(target_os = "linux", ignore = "slow")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+fn bench_times_commands_at_two_sizes() -> io::Result<()> {
+    let out = bench(&["--sweep", "growth", "--only", "STREAM"])?.success()?;
+    assert_eq!(
+        [" 50 keys", " 5000 keys"].map(|size| out.stdout.matches(size).count()),
+        [6; 2],
+        "{}",
+        out.text()
+    );
+    assert_eq!(out.stderr, "round 1 of 1: slotproof\n", "a log gets the progress");
+    Ok(())
+}
+
+#[test]
+#[cfg_attr(target_os = "linux", ignore = "long: 40 s, needs Valkey 9.1 and Redis 8.8")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+fn bench_takes_each_server_through_the_life_cycle() -> io::Result<()> {
+    let peers = [redis_8(), valkey()].map(|peer| match peer {
+        Program::Compatible(path) => path.to_string_lossy().into_owned(),
+        _ => unreachable!("a peer has a path"),
+    });
+    let words = [
+        "bench",
+        "--life-cycle",
+        "--rounds",
+        "1",
+        "--keys",
+        "20000",
+        "--json",
+        "--against",
+        &peers.join(","),
+    ];
+    let out = run(&tool().to_string_lossy(), &words, "", Duration::from_secs(1800))?.success()?;
+    let report: Value = serde_json::from_str(&out.stdout)?;
+    let rows = report["rows"].as_array().expect("rows");
+    let stages =
+        ["load", "snapshot", "rewrite", "full-sync", "restart", "move", "after-move", "expiry", "flush"];
+    assert!(rows.iter().map(|row| &row["stage"]).eq(&stages), "{report}");
+    for figures in rows.iter().flat_map(|row| [0, 1, 2].map(|at| &row["medians"][at])) {
+        assert!(["seconds", "peak_bytes"].iter().all(|name| figures[name].as_f64() > Some(0.0)), "{figures}");
+    }
+    assert_eq!(out.stderr.lines().count(), 1 + 3 * stages.len(), "a log gets each stage: {}", out.stderr);
+    Ok(())
+}
+
+#[test]
 #[ignore = "long: 185 s, needs Valkey 9.1 and Redis 8.8"]
 fn no_shape_takes_a_quarter_more_memory_than_in_the_larger_peer() -> io::Result<()> {
     let mut contestants = vec![Contestant::slotproof(tool())?];

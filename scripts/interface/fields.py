@@ -16,6 +16,7 @@ OUTPUTS = {
     "audit": ("Audit", "admin/audit/migrations.rs"),
     "bench": ("Report", "lab/bench/mod.rs"),
     "bench --atomic": ("Report", "lab/bench/atomic.rs"),
+    "bench --life-cycle": ("Report", "lab/bench/life.rs"),
     "bench --reshard": ("Report", "lab/bench/reshard.rs"),
     "check": ("Json", "cli/spread/mod.rs"),
     "check --compare": ("Vec<Column>", "cli/table.rs"),

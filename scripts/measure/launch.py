@@ -5,7 +5,7 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from common import ROOT, Failed, Server
@@ -52,19 +52,10 @@ class Node:
         """Returns the processor time of all its threads."""
         return sum(int(path.read_text().split()[0]) for path in Path(f"/proc/{self.pid}/task").glob("*/schedstat"))
 
-    def memory(self) -> int:
-        """Returns the bytes that it and its children occupy. Pages that they share count once."""
-        size = 0
-        for pid in [self.pid, *Path(f"/proc/{self.pid}/task/{self.pid}/children").read_text().split()]:
-            # A child may end meanwhile.
-            with suppress(OSError, IndexError):
-                size += int(Path(f"/proc/{pid}/smaps_rollup").read_text().split("\nPss:")[1].split()[0]) << 10
-        return size
-
 
 @contextmanager
-def started(server: Server, *options: str, files: str | None = None, core: int | None = None) -> Iterator[Node]:
-    """Starts a server without save points, and kills it at the end. `files` is its directory."""
+def started(server: Server, *options: str, core: int | None = None) -> Iterator[Node]:
+    """Starts a server without save points, and kills it at the end."""
     with ExitStack() as stack:
         with socket.create_server(("127.0.0.1", 0)) as one, socket.create_server(("127.0.0.1", 0)) as other:
             port, bus_port = one.getsockname()[1], other.getsockname()[1]
@@ -74,7 +65,7 @@ def started(server: Server, *options: str, files: str | None = None, core: int |
             *["--bind", "127.0.0.1", "--port", str(port), "--cluster-port", str(bus_port)],
             *["--save", "", "--repl-diskless-sync-delay", "0", *options],
         ]
-        child = subprocess.Popen(command, cwd=files or stack.enter_context(folder()), stdout=subprocess.DEVNULL)
+        child = subprocess.Popen(command, cwd=stack.enter_context(folder()), stdout=subprocess.DEVNULL)
         stack.callback(child.wait)
         stack.callback(child.kill)
         connection = stack.enter_context(socket.socket())

@@ -3,14 +3,12 @@
 import os
 import re
 import shlex
-import subprocess
-import time
 from pathlib import Path
 from statistics import median
 from typing import Any
 
 from common import Blocks, Figures, Programs, Server, in_turns, number, run, table
-from launch import folder, started, wait_for
+from launch import folder, started
 
 PROCESSOR_TIME = ": processor time, server"
 
@@ -146,57 +144,47 @@ def resident(programs: Programs) -> Blocks:
     return {"resident": table(["MB above the empty server", *titles(programs)], plain_rows(sizes))}
 
 
-def saving(programs: Programs) -> Blocks:
-    def measure(server: Server) -> Figures:
-        figures = {}
-        with folder() as files:
-            with started(server, files=files) as node:
-                writes = benchmark(node.port, "-r", 1_000_000, "-d", 40, "-t", "set", "-P", 64)
-                run(*writes, "-n", 4_000_000)
-                keys, figures["memory, MB"] = node.ask("DBSIZE"), node.memory() / 2**20
+def growth(programs: Programs) -> Blocks:
+    rows = by_name(bench(programs, "--sweep", "growth", "--rounds", 3))
+    small, large = rows[::2], rows[1::2]
+    cells = [
+        [f"`{many['name'].rsplit(', ', 1)[0]}`", *(f"{number(a)} to {number(b)}" for a, b in times)]
+        for few, many in zip(small, large)
+        for times in [list(zip(few["medians"], many["medians"]))]
+        if any(b > 5 * a for a, b in times)
+    ]
+    rest = f"The other {len(small) - len(cells)} requests take at most five times as long on each server."
+    return {"growth": f"{table(['µs', *titles(programs)], cells)}\n\n{rest}"}
 
-                waits, begun = [], time.monotonic()
-                request = "BGSAVE"
-                while True:
-                    asked = time.monotonic()
-                    reply = node.ask(request)
-                    waits.append(time.monotonic() - asked)
-                    if "rdb_bgsave_in_progress:0" in reply:
-                        break
-                    request = "GET key:000000000001" if len(waits) % 50 else "INFO persistence"
-                figures["BGSAVE, s"] = time.monotonic() - begun
-                figures["requests of one client meanwhile, a second"] = len(waits) / figures["BGSAVE, s"]
-                figures["its longest wait, ms"] = max(waits) * 1e3
 
-                with started(server) as replica:
-                    begun = time.monotonic()
-                    replica.ask(f"REPLICAOF 127.0.0.1 {node.port}")
-                    replica.wait_for("INFO replication", "master_link_status:up")
-                    wait_for("the replica has all keys", lambda: replica.ask("DBSIZE") == keys)
-                    figures["a new replica has all keys, s"] = time.monotonic() - begun
+def life_cycle(programs: Programs) -> Blocks:
+    rows = bench(programs, "--life-cycle", "--rounds", 3)["rows"]
+    columns = {
+        "seconds": ("s", 1),
+        "served_per_second": ("writes a second", 1),
+        "p99_ms": ("99th percentile, ms", 1),
+        "longest_wait_ms": ("longest wait, ms", 1),
+        "processor_seconds": ("processor, s", 1),
+        "peak_bytes": ("peak, MB", 2**20),
+    }
 
-                sizes = []
+    def cells(row: Any) -> list[str]:
+        return [" / ".join(number(it[field] / unit) for it in row["medians"]) for field, (_, unit) in columns.items()]
 
-                def has_saved() -> bool:
-                    sizes.append(node.memory())
-                    return "rdb_bgsave_in_progress:0" in node.ask("INFO persistence")
+    def of_size(keys: int) -> str:
+        heading = [f"{keys:,} keys", *(title for title, _ in columns.values())]
+        return table(heading, [[row["stage"], *cells(row)] for row in rows if row["keys"] == keys])
 
-                with subprocess.Popen([*writes, "-l"], stdout=subprocess.DEVNULL) as writer:
-                    try:
-                        node.wait_for("INFO clients", "connected_clients:51")
-                        node.ask("BGSAVE")
-                        wait_for("the save has ended", has_saved)
-                    finally:
-                        writer.kill()
-                figures["most memory in a save while 50 clients write, MB"] = max(sizes) / 2**20
-
-            begun = time.monotonic()
-            with started(server, files=files) as node:
-                node.wait_for("PING", "PONG")
-                figures["a start with the file, s"] = time.monotonic() - begun
-        return figures
-
-    return {"saving": table(["", *titles(programs)], plain_rows(in_turns(programs.current, 3, measure)))}
+    sizes = sorted({row["keys"] for row in rows}, reverse=True)
+    move = next(row for row in rows if row["keys"] == sizes[0] and row["stage"] == "move")
+    own, *peers = (it["seconds"] for it in move["medians"])
+    spans = [[it["seconds"] for it in rounds] for rounds in move["rounds"]]
+    summary = (
+        f"With {sizes[0]:,} keys the move is {min(peers) / own:.2f} times as fast as that of the faster peer. "
+        f"Its rounds took {' / '.join(f'{number(min(it))} to {number(max(it))}' for it in spans)} s."
+    )
+    parts = [f"A cell has **{' / '.join(titles(programs))}**.", *map(of_size, sizes), summary]
+    return {"life-cycle": "\n\n".join(parts)}
 
 
 def hand_over(programs: Programs) -> Blocks:

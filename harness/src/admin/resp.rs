@@ -175,13 +175,13 @@ impl Connection {
 
     /// Adds a request to the output, without sending it.
     pub fn push<A: AsRef<[u8]>>(&mut self, words: &[A]) {
-        let _ = write!(self.out, "*{}\r\n", words.len());
-        for word in words {
-            let word = word.as_ref();
-            let _ = write!(self.out, "${}\r\n", word.len());
-            self.out.extend_from_slice(word);
-            self.out.extend_from_slice(b"\r\n");
-        }
+        encode(&mut self.out, words);
+    }
+
+    /// Sends requests that [`encode`] has written.
+    pub(crate) fn send_encoded(&mut self, requests: &[u8]) -> io::Result<()> {
+        self.flush()?;
+        self.stream.get_mut().write_all(requests)
     }
 
     /// Sends all requests that were added.
@@ -270,6 +270,17 @@ impl Connection {
             None if line.len() >= MAX_LINE => Err(bad("a line too long")),
             None => Err(io::ErrorKind::UnexpectedEof.into()),
         }
+    }
+}
+
+/// Appends a request in RESP.
+pub(crate) fn encode<A: AsRef<[u8]>>(out: &mut Vec<u8>, words: &[A]) {
+    let _ = write!(out, "*{}\r\n", words.len());
+    for word in words {
+        let word = word.as_ref();
+        let _ = write!(out, "${}\r\n", word.len());
+        out.extend_from_slice(word);
+        out.extend_from_slice(b"\r\n");
     }
 }
 

@@ -5,11 +5,14 @@ use std::path::PathBuf;
 
 use clap::Args;
 use slotproof::lab::bench::{
-    Contestant, Plan, Report, Sweep, atomic, chart, compare, compare_with_tls, number, reshard, sweep,
+    Contestant, Plan, Report, Sweep, atomic, chart, compare, compare_with_tls, life, number, reshard, sweep,
 };
 
 use super::exit::Exit;
 use super::out;
+
+/// The sizes of the life cycle without `--keys`.
+const LIFE_CYCLE_KEYS: [u64; 2] = [500_000, 5_000_000];
 
 /// Measure this server and others in turn: SET, GET, memory, large values, MIGRATE and the move of slots.
 #[derive(Args, Debug)]
@@ -24,6 +27,12 @@ pub(crate) struct Bench {
     /// A small move out of a large shard and the move of one large key follow.
     #[arg(long, conflicts_with_all = ["requests", "svg"])]
     atomic: bool,
+    /// Measure only the life cycle of a master with keys like those of applications: load, snapshot, rewrite, full
+    /// synchronisation, restart, a move of half the slots, mass expiry and FLUSHALL. Clients write at a fixed rate
+    /// meanwhile. It runs with --keys keys, by default with 500000 and then with 5000000, which needs about 12 GB of
+    /// memory.
+    #[arg(long, conflicts_with_all = ["atomic", "reshard", "requests", "slots", "svg", "tls", "sweep"])]
+    life_cycle: bool,
     /// Measure only `slotproof cluster reshard` beside the valkey-cli or redis-cli of each server of --against,
     /// key by key, with replicas and through relays with round trips of 1 ms. It moves --keys keys (by default
     /// 200000) in slots of 10000, and --slots slots of 10 keys.
@@ -39,7 +48,8 @@ pub(crate) struct Bench {
     /// Measure only the memory of many shapes of data, or the processor time of the most used commands. The
     /// worst rows come first. A shape has at most --keys elements, and a command gets a tenth of --requests.
     /// `replica` measures SET with a replica, and `resident` the memory that stays after most data has gone.
-    #[arg(long, value_parser = ["memory", "commands", "replica", "resident"], conflicts_with_all = ["atomic", "tls"])]
+    /// `growth` times commands at a node with --keys mixed keys, and at one with a hundredth of them.
+    #[arg(long, value_parser = ["memory", "commands", "replica", "resident", "growth"], conflicts_with_all = ["atomic", "tls"])]
     sweep: Option<String>,
     /// Sweep only the shapes or commands whose names contain this text: `zset`, `10 x`, `HGET`.
     #[arg(long, value_name = "TEXT", requires = "sweep")]
@@ -52,9 +62,9 @@ pub(crate) struct Bench {
     requests: u64,
     /// Number of keys that these requests use, and of members in the large sorted set. The large hash has
     /// three times as many fields.
-    #[arg(long, default_value_t = 1_000_000, default_value_if("reshard", "true", "200000"),
-          value_parser = clap::value_parser!(u64).range(1..=100_000_000))]
-    keys: u64,
+    #[arg(long, default_value = "1000000", default_value_if("reshard", "true", "200000"),
+          default_value_if("life_cycle", "true", None), value_parser = clap::value_parser!(u64).range(1..=100_000_000))]
+    keys: Option<u64>,
     /// Number of slots that move, with 60 keys each.
     #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u16).range(1..=8000))]
     slots: u16,
@@ -82,12 +92,23 @@ fn all(args: &Bench) -> io::Result<()> {
     for program in &args.against {
         contestants.push(Contestant::compatible(program)?);
     }
+    if args.life_cycle {
+        let sizes = args.keys.map_or(LIFE_CYCLE_KEYS.into(), |keys| vec![keys]);
+        let report = life::compare(contestants, &sizes, args.rounds, |text| out::progress(text))?;
+        out::passed();
+        match args.json {
+            true => out::line(serde_json::to_string_pretty(&report)?),
+            false => table_of_stages(&report),
+        }
+        return Ok(());
+    }
+    let keys = args.keys.unwrap_or_default();
     if args.reshard {
         let (tool, servers, told) =
-            (std::env::current_exe()?, &contestants[1..], |text: &str| out::passing(text));
+            (std::env::current_exe()?, &contestants[1..], |text: &str| out::progress(text));
         let report = match args.mixed {
-            true => reshard::compare_rebalance(&tool, servers, (args.rounds, args.keys), told)?,
-            false => reshard::compare(&tool, servers, (args.rounds, args.keys, args.slots), told)?,
+            true => reshard::compare_rebalance(&tool, servers, (args.rounds, keys), told)?,
+            false => reshard::compare(&tool, servers, (args.rounds, keys, args.slots), told)?,
         };
         out::passed();
         match args.json {
@@ -97,8 +118,8 @@ fn all(args: &Bench) -> io::Result<()> {
         return Ok(());
     }
     if args.atomic {
-        let plan = atomic::Plan::new(args.rounds, args.keys, args.slots);
-        let report = atomic::compare(contestants, &plan, |text| out::passing(text))?;
+        let plan = atomic::Plan::new(args.rounds, keys, args.slots);
+        let report = atomic::compare(contestants, &plan, |text| out::progress(text))?;
         out::passed();
         match args.json {
             true => out::line(serde_json::to_string_pretty(&report)?),
@@ -106,29 +127,25 @@ fn all(args: &Bench) -> io::Result<()> {
         }
         return Ok(());
     }
-    let plan = Plan {
-        rounds: args.rounds,
-        requests: args.requests,
-        keys: args.keys,
-        slots: args.slots,
-        keys_in_slot: 60,
-    };
+    let plan =
+        Plan { rounds: args.rounds, requests: args.requests, keys, slots: args.slots, keys_in_slot: 60 };
     let report = match (&args.sweep, &args.tls[..]) {
         (Some(what), _) => {
             let what = match what.as_str() {
                 "memory" => Sweep::Memory,
                 "replica" => Sweep::Replica,
                 "resident" => Sweep::Resident,
+                "growth" => Sweep::Growth,
                 _ => Sweep::Commands,
             };
             sweep(contestants, &plan, what, args.only.as_deref().unwrap_or_default(), |text| {
-                out::passing(text)
+                out::progress(text)
             })?
         }
         (_, [certificate, key]) => {
-            compare_with_tls(contestants, &plan, certificate, key, |text| out::passing(text))?
+            compare_with_tls(contestants, &plan, certificate, key, |text| out::progress(text))?
         }
-        _ => compare(contestants, &plan, |text| out::passing(text))?,
+        _ => compare(contestants, &plan, |text| out::progress(text))?,
     };
     out::passed();
     if args.json {
@@ -164,6 +181,36 @@ fn table_of_reshards(report: &reshard::Report) {
             let [tool, program] = figures.map(number);
             out::line(format_args!("    {name:<24} {tool:>10} {program:>12} {factor:>7.2}x"));
         }
+    }
+}
+
+/// Prints the medians of the life cycle.
+fn table_of_stages(report: &life::Report) {
+    for contestant in &report.contestants {
+        out::line(format_args!("{}: {}", contestant.name, contestant.version));
+    }
+    let line = |name: &str, cells: Vec<String>| {
+        out::line(format_args!(
+            "{name:<40}{}",
+            cells.iter().map(|it| format!(" {it:>14}")).collect::<String>()
+        ));
+    };
+    for row in &report.rows {
+        out::line("");
+        let names = report.contestants.iter().map(|it| it.name.clone());
+        line(&format!("{}, {} keys", row.stage.title(), row.keys), names.collect());
+        let figure = |name: &str, of: fn(&life::Figures) -> f64| {
+            line(&format!("    {name}"), row.medians.iter().map(|it| number(of(it))).collect());
+        };
+        figure("time, s", |it| it.seconds);
+        figure(&format!("served writes a second, of {}", report.writes_per_second), |it| {
+            it.served_per_second
+        });
+        figure("99th percentile, ms", |it| it.p99_ms);
+        figure("longest wait, ms", |it| it.longest_wait_ms);
+        figure("processor time of all nodes, s", |it| it.processor_seconds);
+        figure("peak memory of the master, MB", |it| it.peak_bytes / 1e6);
+        figure("its memory at the end, MB", |it| it.final_bytes / 1e6);
     }
 }
 

@@ -48,6 +48,11 @@ pub(crate) fn passing(text: impl std::fmt::Display) {
     }
 }
 
+/// Like [`passing`], but a log gets the line too.
+pub(crate) fn progress(text: impl std::fmt::Display) {
+    if std::io::stderr().is_terminal() { passing(text) } else { aside(text) }
+}
+
 /// Draws a text on standard error, behind a bar if the share of the work that is done is known.
 pub(crate) fn bar(share: Option<f64>, text: impl std::fmt::Display) {
     let mut bar = BAR.lock().unwrap_or_else(PoisonError::into_inner);

@@ -401,7 +401,8 @@ impl Node {
             .ok_or_else(|| io::Error::other("the system does not tell a process's memory"))
     }
 
-    fn running(&self) -> io::Result<u32> {
+    /// Returns the id of its process.
+    pub(crate) fn running(&self) -> io::Result<u32> {
         let process = self.process.as_ref().ok_or_else(|| io::Error::other("the node does not run"))?;
         Ok(process.0.id())
     }

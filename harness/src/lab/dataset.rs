@@ -219,12 +219,22 @@ impl DataSet {
 
     /// Writes all keys. No slot may move meanwhile.
     pub fn write(self, client: &mut Client) -> io::Result<()> {
-        self.batches().try_for_each(|batch| client.pipeline(&routed(&batch, Entry::writes)).map(drop))
+        self.batches(0..self.0)
+            .try_for_each(|batch| client.pipeline(&routed(&batch, Entry::writes)).map(drop))
     }
 
     /// Reads all keys, and fails for the first that differs. No slot may move meanwhile.
     pub fn verify(self, client: &mut Client) -> io::Result<()> {
-        for batch in self.batches() {
+        self.verify_some(client, 0..self.0)
+    }
+
+    /// Like [`Self::verify`], for the entries with these numbers.
+    pub(crate) fn verify_some(
+        self,
+        client: &mut Client,
+        numbers: impl Iterator<Item = usize>,
+    ) -> io::Result<()> {
+        for batch in self.batches(numbers) {
             let mut replies = client.pipeline(&routed(&batch, Entry::reads))?.into_iter();
             for entry in batch {
                 let own = Vec::from_iter(replies.by_ref().take(entry.reads().len()));
@@ -236,10 +246,9 @@ impl DataSet {
         Ok(())
     }
 
-    fn batches(self) -> impl Iterator<Item = Vec<Entry>> {
-        let batch =
-            move |first: usize| (first..self.0).take(ENTRIES_IN_BATCH).map(|it| self.entry(it)).collect();
-        (0..self.0).step_by(ENTRIES_IN_BATCH).map(batch)
+    fn batches(self, mut numbers: impl Iterator<Item = usize>) -> impl Iterator<Item = Vec<Entry>> {
+        let batch = move || Vec::from_iter(numbers.by_ref().take(ENTRIES_IN_BATCH).map(|it| self.entry(it)));
+        std::iter::repeat_with(batch).take_while(|batch| !batch.is_empty())
     }
 }
 

@@ -12,12 +12,11 @@ use std::thread::ScopedJoinHandle;
 use std::time::{Duration, Instant};
 
 use serde::Serialize;
-use slotproof_model::NodeId;
 use slotproof_model::recipe::Atomic;
 
+use super::job::Job;
 use super::{Contestant, median};
 use crate::admin::manager::info::Info;
-use crate::admin::manager::jobs::Phase;
 use crate::admin::reshard::{Access, Peer};
 use crate::admin::resp::Value;
 use crate::lab::cluster::{Node, Program};
@@ -29,9 +28,8 @@ pub use setting::Setting;
 pub const MAX_SLOTS: u16 = 5000;
 /// How many of the moving keys a client overwrites in a second, in the cluster with replicas.
 pub const WRITES_PER_SECOND: u32 = 20_000;
-/// The pause between two looks at the owner and at the memory, and between two looks at the job.
+/// The pause between two looks at the owner and at the memory.
 const LOOK_PAUSE: Duration = Duration::from_millis(2);
-const JOB_PAUSE: Duration = Duration::from_millis(500);
 /// How long the clients run before the job, and after the source has deleted its keys.
 const IDLE: Duration = Duration::from_millis(300);
 /// The time limit for one job, and for one reply.
@@ -151,9 +149,9 @@ pub fn compare(contestants: Vec<Contestant>, plan: &Plan, mut told: impl FnMut(&
     let mut results = vec![(Atomic::HandOver, Setting::ALL.map(|it| (it, Vec::new()))); contestants.len()];
     for round in 1..=plan.rounds {
         for (contestant, (atomic, rounds)) in contestants.iter().zip(&mut results) {
-            told(&format!("round {round} of {}: {}", plan.rounds, contestant.name));
             let named = |e: io::Error| io::Error::new(e.kind(), format!("{}: {e}", contestant.name));
             for (setting, rounds) in rounds {
+                told(&format!("round {round} of {}: {}. {}", plan.rounds, contestant.name, setting.title()));
                 let (used, figures) = measure(&contestant.program, plan, *setting).map_err(named)?;
                 *atomic = used;
                 rounds.push(figures);
@@ -202,7 +200,7 @@ fn measure(program: &Program, plan: &Plan, setting: Setting) -> io::Result<(Atom
         let probes = probes.map(|probe| scope.spawn(|| probe.run(&is_over)));
         let writer = is_replicated
             .then(|| scope.spawn(|| writer::run([source, target], |it| data.write(it), &is_over)));
-        let run = job.run(&data, &moves);
+        let run = run_job(&mut job, [source, target], &data, &moves);
         is_over.store(true, Ordering::Relaxed);
         (run, writer.map_or(Ok(()), joined), probes.map(joined))
     });
@@ -230,14 +228,6 @@ fn joined<T>(client: ScopedJoinHandle<'_, io::Result<T>>) -> io::Result<T> {
     client.join().unwrap_or_else(|_| Err(io::Error::other("a client has failed")))
 }
 
-/// A job between two masters. Each pair begins with the source.
-struct Job<'a> {
-    nodes: [&'a Node; 2],
-    peers: [Peer; 2],
-    ids: [NodeId; 2],
-    atomic: Atomic,
-}
-
 /// What was seen of a job.
 struct Run {
     begun: Instant,
@@ -247,72 +237,36 @@ struct Run {
     peaks: [u64; 2],
 }
 
-impl<'a> Job<'a> {
-    fn new(source: &'a Node, target: &'a Node) -> io::Result<Self> {
-        let open = |node: &Node| {
-            Peer::open("127.0.0.1", node.port, &Access { patience: LIMIT, ..Access::default() })
-        };
-        let id =
-            |node: &Node| node.id()?.parse::<NodeId>().map_err(|_| io::Error::other("a node has no name"));
-        let mut peers = [open(source)?, open(target)?];
-        let atomic = peers[0].atomic()?.ok_or_else(|| io::Error::other("it has no atomic migration"))?;
-        Ok(Self { nodes: [source, target], peers, ids: [id(source)?, id(target)?], atomic })
-    }
-
-    /// Returns the position of the master that starts and lists the job.
-    fn asked(&self) -> usize {
-        usize::from(self.atomic.asks(self.ids[0], self.ids[1]) == self.ids[1])
-    }
-
-    /// Moves the slots, of which `key` is in one, and waits until the source has deleted their keys.
-    fn run(&mut self, data: &Data, key: &str) -> io::Result<Run> {
-        let start =
-            format!("CLUSTER {}", self.atomic.start(&format!("0 {}", data.slots - 1), self.ids[1].as_str()));
-        std::thread::sleep(IDLE);
-        let begun = Instant::now();
-        self.peers[self.asked()].call(&start.split(' ').collect::<Vec<_>>())?.ok()?;
-        let (mut took, mut peaks, mut checked) = (None, [0; 2], begun);
-        loop {
-            for (peak, node) in peaks.iter_mut().zip(self.nodes) {
-                *peak = node.resident_bytes()?.max(*peak);
-            }
-            match took {
-                None if !matches!(self.peers[1].call(&["EXISTS", key])?, Value::Error(_)) => {
-                    took = Some(begun.elapsed())
-                }
-                Some(took) if self.keys_at_source()? as u64 <= data.staying + 1 => {
-                    std::thread::sleep(IDLE);
-                    return Ok(Run { begun, took, peaks });
-                }
-                _ if checked.elapsed() >= JOB_PAUSE => {
-                    self.protocol()?;
-                    checked = Instant::now();
-                }
-                _ => {}
-            }
-            if begun.elapsed() > LIMIT {
-                return Err(io::Error::other(format!("the job has not ended within {LIMIT:?}")));
-            }
-            std::thread::sleep(LOOK_PAUSE);
+/// Moves the slots, of which `key` is in one, and waits until the source has deleted their keys. The source is the
+/// first one of `nodes`.
+fn run_job(job: &mut Job, nodes: [&Node; 2], data: &Data, key: &str) -> io::Result<Run> {
+    let open =
+        |node: &Node| Peer::open("127.0.0.1", node.port, &Access { patience: LIMIT, ..Access::default() });
+    let (mut source, mut target) = (open(nodes[0])?, open(nodes[1])?);
+    // This also counts the keys that the source hides.
+    let mut keys_at_source =
+        || io::Result::Ok(Info::ask(&mut source, &["INFO", "keyspace"])?.map_err(io::Error::other)?.keys());
+    std::thread::sleep(IDLE);
+    let begun = Instant::now();
+    job.start(data.slots)?;
+    let (mut took, mut peaks) = (None, [0; 2]);
+    loop {
+        for (peak, node) in peaks.iter_mut().zip(nodes) {
+            *peak = node.resident_bytes()?.max(*peak);
         }
-    }
-
-    /// Counts the keys of the source, also those that it hides.
-    fn keys_at_source(&mut self) -> io::Result<usize> {
-        Ok(Info::ask(&mut self.peers[0], &["INFO", "keyspace"])?.map_err(io::Error::other)?.keys())
-    }
-
-    /// Returns the migration that the job uses.
-    ///
-    /// # Errors
-    /// When the job has failed.
-    fn protocol(&mut self) -> io::Result<Atomic> {
-        let at = self.asked();
-        let records = self.peers[at].jobs_of(self.ids[at], self.atomic)?.map_err(io::Error::other)?;
-        match records.first() {
-            Some(job) if job.phase <= Phase::Done => Ok(job.atomic),
-            Some(job) => Err(io::Error::other(format!("the job has ended: {}", job.said()))),
-            None => Err(io::Error::other("the job is not listed")),
+        match took {
+            None if !matches!(target.call(&["EXISTS", key])?, Value::Error(_)) => {
+                took = Some(begun.elapsed())
+            }
+            Some(took) if keys_at_source()? as u64 <= data.staying + 1 => {
+                std::thread::sleep(IDLE);
+                return Ok(Run { begun, took, peaks });
+            }
+            _ => job.check()?,
         }
+        if begun.elapsed() > LIMIT {
+            return Err(io::Error::other(format!("the job has not ended within {LIMIT:?}")));
+        }
+        std::thread::sleep(LOOK_PAUSE);
     }
 }

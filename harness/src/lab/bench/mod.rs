@@ -6,7 +6,10 @@
 
 pub mod atomic;
 mod chart;
+mod job;
 mod large;
+#[doc(hidden)]
+pub mod life;
 mod moves;
 mod relay;
 mod requests;

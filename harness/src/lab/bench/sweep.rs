@@ -1,6 +1,7 @@
 //! Measures many shapes of data or many commands, to find those in which a server is weak.
 
 mod commands;
+mod growth;
 mod replica;
 mod resident;
 mod shapes;
@@ -24,6 +25,9 @@ pub enum Sweep {
     /// The resident memory after most data has gone, and with idle connections. The data has about 50 bytes
     /// for each of [`Plan::keys`].
     Resident,
+    /// The time of requests that may grow with the data, at a node with [`Plan::keys`] mixed keys and at one
+    /// with a hundredth of them.
+    Growth,
 }
 
 /// Like [`super::compare`], for a sweep. The rows with the greatest [`super::Row::share`] come first.
@@ -41,6 +45,7 @@ pub fn sweep(
     let mut report = in_rounds(contestants, plan, told, |program, plan| match what {
         Sweep::Memory => shapes::measure(&alone(program, shapes::OPTIONS)?.nodes[0], plan, only),
         Sweep::Commands => commands::measure(&alone(program, &[])?.nodes[0], plan, only),
+        Sweep::Growth => growth::measure(program, plan, only),
         Sweep::Replica => replica::measure(program, plan, only),
         Sweep::Resident => resident::measure(program, plan, only),
     })?;

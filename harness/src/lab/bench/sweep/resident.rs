@@ -8,7 +8,7 @@ use std::time::Duration;
 use slotproof_model::SLOTS;
 
 use super::{alone, send};
-use crate::admin::reshard::{Access, Peer};
+use crate::lab::bench::job::Job;
 use crate::lab::bench::{Figure, Plan, Unit};
 use crate::lab::cluster::{Cluster, Program};
 
@@ -103,13 +103,9 @@ fn after_loss(program: &Program, plan: &Plan, shape: Shape, loss: Loss) -> io::R
 /// Moves most slots of the first node to the second one, with the server's atomic migration.
 fn move_slots(cluster: &Cluster) -> io::Result<()> {
     let (source, target) = (&cluster.nodes[0], &cluster.nodes[1]);
-    let atomic = Peer::open("127.0.0.1", source.port, &Access::default())?.atomic()?;
-    let atomic = atomic
-        .ok_or_else(|| io::Error::other("it has no atomic migration: choose other rows with --only"))?;
-    let id = |text: String| text.parse().map_err(|_| io::Error::other("a node has no name"));
-    let (from, to, before) = (id(source.id()?)?, id(target.id()?)?, source.owners()?);
-    let asked = if atomic.asks(from, to) == from { source } else { target };
-    asked.ask(&format!("CLUSTER {}", atomic.start(&format!("0 {}", SLOTS - SLOTS / KEPT), to.as_str())))?;
+    let before = source.owners()?;
+    let explained = |e| io::Error::other(format!("{e}: choose other rows with --only"));
+    Job::new(source, target).map_err(explained)?.start(SLOTS - SLOTS / KEPT + 1)?;
     cluster.wait("the slots have moved", |_| Ok(source.owners()? != before))
 }
 
