@@ -95,3 +95,18 @@ fn idle_connections_keep_no_large_buffers() {
         wait_for("the buffers are freed", || info(&mut observer, "used_memory") < before + CLIENTS * 8000);
     }
 }
+
+#[test]
+fn writes_behind_a_flush_find_room_although_the_old_keys_are_not_freed_yet() {
+    let server = TestServer::start(&["--maxmemory", "8mb", "--maxmemory-policy", "allkeys-lru"]);
+    let mut client = server.client();
+    let fill = b"for n = 1, 40000 do redis.call('SET', n, string.rep('v', 150)) end return 1";
+    assert_eq!(client.run_args(&[b"EVAL", fill, b"0"]), ":1");
+    wait_for("the keys fit", || info(&mut client, "used_memory") <= (8 << 20) + (1 << 17));
+    client.send_raw(
+        ("FLUSHALL\r\n".to_owned() + &String::from_iter((0..100).map(|n| format!("SET k{n} v\r\n"))))
+            .as_bytes(),
+    );
+    assert!((0..=100).all(|_| client.reply() == "+OK"));
+    assert_eq!(client.run("DBSIZE"), ":100");
+}

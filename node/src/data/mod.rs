@@ -669,7 +669,9 @@ impl Keyspace {
         let (moving, mut slots) = std::mem::take(&mut self.moving).emptied();
         slots.append(&mut self.take_slots());
         if lazy {
-            self.garbage.throw_slots(slots, None);
+            // The next key needs a new table. The old one is no reason to evict that key, or to refuse it.
+            let table = self.garbage.unevictable.set_aside(size_of_val(&slots[..]));
+            self.garbage.throw_slots(slots, Some(table));
             self.garbage.throw_schedules(self.schedule.take(None));
         } else {
             drop(slots);
