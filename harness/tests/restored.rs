@@ -2,6 +2,7 @@
 //! copy of another node's files.
 
 mod by_hand;
+mod journal;
 mod reported;
 mod unknown;
 

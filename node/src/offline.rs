@@ -147,7 +147,8 @@ async fn load_snapshot(
         Err(format!(
             "the journal of hand-over {job} is missing. By nodes.conf its slots have moved to this node, and the \
              dump lacks their keys. Add the file whose name ends with .import-{job}, or send SAVE to the node and \
-             copy the dump again. To go on without these keys, move nodes.conf away"
+             copy the dump again. If you leave this directory out, the files of its replica count, and --ranges \
+             restores other shards. To go on without these keys, move nodes.conf away"
         ))
     })
 }

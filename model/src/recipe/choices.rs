@@ -88,6 +88,8 @@ pub enum Exclusion {
     OldConfig,
     /// A reason that no restored backup explains.
     Other,
+    /// The journal of an import is missing. A replica that has restarted too may have it, and is not copied.
+    MissingJournal,
 }
 
 /// Whether a repair lets in a node that stays out. Its replicas then copy its data.
@@ -100,7 +102,7 @@ pub enum Readmission {
     Leave,
     /// It stays out, because it is unknown whether it has a replica.
     ReplicasUnknown,
-    /// It stays out, because this replica has keys of slots that the node does not know of.
+    /// It stays out, because this replica has keys of slots that the node does not know of, or has lost.
     ReplicaFirst(NodeId),
 }
 
@@ -109,9 +111,11 @@ impl Exclusion {
     pub fn readmission(self, replicas: Option<&[NodeId]>) -> Readmission {
         match (self, replicas) {
             (Self::Other, _) => Readmission::Leave,
-            (Self::OldBackup, _) | (Self::OldConfig, Some([])) => Readmission::Ask,
-            (Self::OldConfig, None) => Readmission::ReplicasUnknown,
-            (Self::OldConfig, Some([replica, ..])) => Readmission::ReplicaFirst(*replica),
+            (Self::OldBackup, _) | (Self::OldConfig | Self::MissingJournal, Some([])) => Readmission::Ask,
+            (Self::OldConfig | Self::MissingJournal, None) => Readmission::ReplicasUnknown,
+            (Self::OldConfig | Self::MissingJournal, Some([replica, ..])) => {
+                Readmission::ReplicaFirst(*replica)
+            }
         }
     }
 }

@@ -91,7 +91,7 @@ pub(super) enum Link {
 /// Something that has happened to the data of a server, or to its role.
 ///
 /// A start is: `Follows` if the server is a replica, `LoadedIncomplete` if it has such a record, `Loaded`,
-/// and in a cluster `Named` and `Joins`. A partial synchronization is `Continues` and `LinkUp`. A full one
+/// and in a cluster `Named` and `Joins`. `LoadedIncomplete` follows `Loaded` if a journal is missing. A partial synchronization is `Continues` and `LinkUp`. A full one
 /// is `DumpBegins`, `DataDropped`, `DumpLoaded` and `LinkUp`. `LinkDown` may interrupt both.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]

@@ -149,11 +149,17 @@ impl Journal {
 }
 
 impl Control {
-    /// Returns the name of a journal that this start needs and has not found.
+    /// Returns the name of a journal that this start needs and has not found, and the slots of its keys.
     pub(crate) fn missing_journal(&self) -> Option<String> {
+        const SHOWN: usize = 16;
         let has_snapshots = !self.config.yes(key::APPENDONLY) && self.has_snapshots();
         let job = self.saves.journals.missing(&self.moves.imports).filter(|_| has_snapshots)?;
-        Some(format!("{}{job}", place(&self.config).1))
+        let slots = self.saves.journals.recorded.iter().filter(|(it, _)| *it == job);
+        let ranges =
+            slots.flat_map(|(_, slots)| slots.ranges()).map(|(first, last)| format!("{first}-{last}"));
+        let mut ranges = Vec::from_iter(ranges.take(SHOWN + 1));
+        ranges.iter_mut().skip(SHOWN).for_each(|range| *range = "...".into());
+        Some(format!("{}{job} (slots {})", place(&self.config).1, ranges.join(",")))
     }
 }
 

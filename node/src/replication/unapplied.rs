@@ -93,6 +93,29 @@ impl Server<'_> {
         self.control.replication.incomplete_error().inspect(|text| self.control.log.warning(text));
     }
 
+    /// Notes that this node joins its cluster although this journal is missing.
+    pub(crate) fn join_without(&mut self, journal: &str) {
+        if !self.control.config.yes(key::CLUSTER_START_ASKS_PEERS) {
+            self.control
+                .log
+                .warning(&format!("I join the cluster without the keys of the journal {journal}"));
+            // That snapshot covers the import, so the next start does not miss the journal again.
+            return self.control.schedule_save();
+        }
+        if self.control.replication.master().is_some() && self.control.replication.unapplied.reason.is_none()
+        {
+            let unapplied = &mut self.control.replication.unapplied;
+            unapplied.reason = Some(one_line(format!("missing journal {journal}").as_bytes()));
+            unapplied.file = Record::Due;
+            self.lineage_step(Event::LoadedIncomplete);
+            self.control.log.warning(&format!(
+                "The journal {journal} is missing. I am not promoted before I have copied my master"
+            ));
+            // A failure is tried again each second.
+            let _ = self.update_unapplied_record();
+        }
+    }
+
     /// Notes that a request of the master has failed with the error `why`. A known command that changes
     /// no data does no harm, such as the CLUSTER SETSLOT of Valkey.
     pub(crate) fn note_failed_request(&mut self, request: Args<'_>, why: &[u8]) {

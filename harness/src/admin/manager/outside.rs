@@ -33,7 +33,8 @@ impl Outsider {
     pub(super) fn ask(peer: &mut Peer) -> Option<Self> {
         let info = Reading::of_info(peer).ok()?;
         let cause = match info.field("cluster_stays_out")? {
-            "old-backup" | "missing-journal" => Exclusion::OldBackup,
+            "old-backup" => Exclusion::OldBackup,
+            "missing-journal" => Exclusion::MissingJournal,
             "old-config" => Exclusion::OldConfig,
             _ => Exclusion::Other,
         };
@@ -79,10 +80,17 @@ fn find(entry: &str, access: &Access) -> io::Result<(Option<Survey>, Vec<Outside
 
 /// Lets in the nodes that stay out because of old files, after one question. A node that joins is a
 /// witness for others, so these may only then object to their own files. Returns whether any was let in.
+/// `losses` gets a sentence for each one that serves slots without their keys.
 ///
 /// # Errors
 /// When this is not accepted, a replica may have newer data, or a node does not join.
-pub(crate) fn let_in(console: &mut dyn Console, entry: &str, access: &Access, yes: bool) -> io::Result<bool> {
+pub(crate) fn let_in(
+    console: &mut dyn Console,
+    entry: &str,
+    access: &Access,
+    yes: bool,
+    losses: &mut Vec<String>,
+) -> io::Result<bool> {
     let mut admitted: BTreeMap<String, Outsider> = BTreeMap::new();
     let mut waiting = Vec::new();
     let joined = within(JOINING, || {
@@ -113,6 +121,14 @@ pub(crate) fn let_in(console: &mut dyn Console, entry: &str, access: &Access, ye
             console.step(format_args!("Letting {} in: CONFIG SET {ASKS_PEERS} no", it.address()));
             it.set_asks_peers(access, "no")?;
             admitted.insert(it.address(), it.clone());
+            if it.cause == Exclusion::MissingJournal {
+                losses.push(format!(
+                    "{} was let in without a journal. It has said: \"{}\". With a backup, slotproof cluster restore \
+                     --keep-existing --ranges brings these keys back.",
+                    it.address(),
+                    it.reason.split(". I do not join").next().unwrap_or_default()
+                ));
+            }
         }
         waiting = outsiders;
         Ok(admitted.is_empty() || waiting.is_empty())
@@ -133,10 +149,11 @@ pub(crate) fn let_in_named(
     addresses: &[String],
     access: &Access,
     yes: bool,
+    losses: &mut Vec<String>,
 ) -> io::Result<()> {
     for address in addresses {
         if Member::at(address, access).is_err_and(|e| Outsider::of(&e).is_some()) {
-            let_in(console, address, access, yes)?;
+            let_in(console, address, access, yes, losses)?;
         }
     }
     Ok(())

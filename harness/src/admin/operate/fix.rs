@@ -107,7 +107,8 @@ pub fn fix_with(
             run.begin_with_all(console, &first)?;
             run.warn_of_last_copies(console, &first);
         }
-        let (mut survey, mut health) = assemble(console, entry, access, options, how)?;
+        let (mut survey, mut health) =
+            assemble(console, entry, access, options, how, &mut run.accepted_losses)?;
         run.begin_with_all(console, &survey)?;
         if correct_addresses(console, &mut survey)? {
             (survey, health) = look_again(&survey)?;
@@ -276,6 +277,7 @@ fn assemble(
     access: &Access,
     options: &FixOptions,
     how: &MoveOptions,
+    losses: &mut Vec<String>,
 ) -> io::Result<(Survey, Health)> {
     let has_moved = !options.new_addresses.is_empty();
     if has_moved {
@@ -285,6 +287,7 @@ fn assemble(
             &[&options.new_addresses[..], &[entry.into()]].concat(),
             access,
             how.yes,
+            losses,
         )?;
         let consent = if options.discard_last_copy { Consent::Last } else { Consent::Older };
         moved::introduce(console, &mut Survey::take(entry, access)?, &options.new_addresses, consent)?;
@@ -292,7 +295,7 @@ fn assemble(
     let first = wait_for_agreement(entry, access);
     let is_missed =
         first.as_ref().map_or_else(|e| Outsider::of(e).is_some(), |(it, _)| !it.absent.is_empty());
-    let has_joined = is_missed && outside::let_in(console, entry, access, how.yes)?;
+    let has_joined = is_missed && outside::let_in(console, entry, access, how.yes, losses)?;
     if !has_moved && !has_joined {
         return first;
     }

@@ -54,7 +54,7 @@ impl<'a> Healing<'a> {
         if self.addresses.is_empty() {
             return Ok(());
         }
-        let_in_named(console, &self.addresses, self.access, self.yes)?;
+        let_in_named(console, &self.addresses, self.access, self.yes, &mut run.accepted_losses)?;
         let roster = Roster::take(&self.addresses, self.access)?;
         let mut all = roster.named.clone();
         all.extend(roster.survey.addresses());

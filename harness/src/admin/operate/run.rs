@@ -18,6 +18,8 @@ use crate::admin::reshard::{Access, Lookout};
 /// One run of a command. [`change`](super::change) makes it, and judges it in the end.
 #[derive(Default)]
 pub(crate) struct Run {
+    /// A sentence for each loss of keys that the operator has accepted.
+    pub(super) accepted_losses: Vec<String>,
     pub(super) access: Access,
     claim: Claim,
     is_released: bool,

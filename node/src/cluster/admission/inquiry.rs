@@ -143,6 +143,9 @@ impl Inquiry {
                 shared.borrow_mut().control.note_old_files();
             }
             let Decision { admission, gap, has_witness, .. } = self.decide(own);
+            if let (Admission::Join, Some(journal)) = (&admission, &missing) {
+                shared.borrow_mut().server().join_without(journal);
+            }
             let (kind, text) = match &admission {
                 Admission::Join if self.asked.is_some() && !has_witness => {
                     log.notice(
@@ -170,8 +173,8 @@ impl Inquiry {
                     format!(
                         "The journal {} is missing. It has the keys of slots that a hand-over has given to me, and \
                          my snapshot lacks them. I do not join the cluster before a replica has replaced me, or has \
-                         given me that data. If there is none, start me with that file. If these keys may be lost, \
-                         run `slotproof cluster fix`",
+                         given me that data. A replica that has restarted too needs CLUSTER FAILOVER TAKEOVER. If \
+                         there is none, start me with that file. If these keys may be lost, run `slotproof cluster fix`",
                         missing.as_deref().unwrap_or_default()
                     ),
                 ),
