@@ -13,7 +13,7 @@ use slotproof_model::shard::journal::Covered;
 use tokio::sync::Notify;
 
 use super::appending::Requests;
-use super::scheduling::ShortSlices;
+use super::scheduling::{Rests, ShortSlices};
 use crate::config::key;
 use crate::data::{Outline, Progress, SetAside, SnapshotSink, UseNote, ValuePart, ValueRef};
 use crate::engine::{REDIS_VERSION, Server, notice_request, notice_text};
@@ -42,6 +42,7 @@ pub struct Dump {
     left: Vec<usize>,
     /// How many keys there were when it began.
     total: u64,
+    rests: Rests,
     _slices: ShortSlices,
 }
 
@@ -71,6 +72,12 @@ impl Dump {
             Form::Rdb(file) => file.seal_later(),
             Form::Requests(_) => Sealer::default(),
         }
+    }
+
+    /// Returns the break that has to follow a turn with so many keys: their `rdb-key-save-delay`, or a rest. The
+    /// server has run this number of `commands`.
+    pub(crate) fn pause(&mut self, delay: Duration, keys: u64, commands: u64) -> Duration {
+        delay.saturating_mul(u32::try_from(keys).unwrap_or(u32::MAX)).max(self.rests.due(commands))
     }
 
     /// Returns how many bytes wait in memory: those that are ready and not taken yet, and those that
@@ -492,7 +499,7 @@ impl Server<'_> {
             let to = Database { number, output: Arc::clone(&output) };
             db.start_snapshot(id, Arc::new(Mutex::new(to)), began);
         }
-        Dump { id, output, left, total, _slices: ShortSlices::new() }
+        Dump { id, output, left, total, rests: Rests::new(), _slices: ShortSlices::new() }
     }
 
     /// Writes the next piece of a dump.
@@ -522,6 +529,7 @@ impl Server<'_> {
             let mut output = lock(&dump.output);
             let now = Instant::now();
             let turn = (now - output.taken) / 2;
+            let turn = if dump.rests.begin_turn(turn <= SHORTEST_TURN) { SHORTEST_TURN } else { turn };
             (output.asked, output.until) = (true, now + turn.clamp(SHORTEST_TURN, LONGEST_TURN));
         }
         while let Some(&number) = dump.left.last() {

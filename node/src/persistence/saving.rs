@@ -403,15 +403,16 @@ impl Server<'_> {
             let step = self.encode_dump(&mut running.dump);
             running.advanced = begun;
             self.spike("rdb-save-piece", begun);
-            let keys = u32::try_from(running.dump.keys().0 - before).unwrap_or(u32::MAX);
+            let keys = running.dump.keys().0 - before;
+            let pause = running.dump.pause(running.delay, keys, self.control.stats.commands);
             match step {
                 RawStep::More(piece) => {
                     piece.into_iter().for_each(|piece| running.writer.write_piece(piece));
-                    Next::Piece(running.delay.saturating_mul(keys))
+                    Next::Piece(pause)
                 }
                 RawStep::Done(piece) => {
                     running.writer.write_piece(piece);
-                    Next::Finish(running.writer.clone(), running.delay.saturating_mul(keys))
+                    Next::Finish(running.writer.clone(), pause)
                 }
                 RawStep::Lost => {
                     running.writer.cancel();

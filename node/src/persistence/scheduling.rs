@@ -1,9 +1,11 @@
-//! Tells Linux how to share the cores while a dump keeps two threads busy.
+//! Shares the cores with clients while a dump keeps two threads busy.
 //!
 //! A thread that wakes on a busy core waits for the end of the running time slice, which takes more than a
 //! millisecond by default. Since Linux 6.12 a thread can ask for shorter slices. Earlier versions ignore that.
 
 use std::cell::Cell;
+use std::sync::LazyLock;
+use std::time::Duration;
 
 /// The shortest time slice that Linux gives, in nanoseconds.
 const SHORT_NS: u64 = 100_000;
@@ -12,6 +14,46 @@ const NICER: i32 = 5;
 
 thread_local! {
     static DUMPS: Cell<usize> = const { Cell::new(0) };
+}
+
+/// Lets a dump rest while clients are served, on a machine whose cores its two threads would fill. The kernel and
+/// the clients there would otherwise wait for a core.
+#[derive(Debug)]
+pub(super) struct Rests {
+    has_few_cores: bool,
+    /// The short turns that have followed each other without a rest.
+    turns: u32,
+    /// The number of commands at the last rest.
+    commands: u64,
+    is_resting: bool,
+}
+
+impl Rests {
+    pub(super) fn new() -> Self {
+        static HAS_FEW_CORES: LazyLock<bool> =
+            LazyLock::new(|| std::thread::available_parallelism().is_ok_and(|cores| cores.get() <= 2));
+        Self { has_few_cores: *HAS_FEW_CORES, turns: 0, commands: 0, is_resting: false }
+    }
+
+    /// Notes a turn. Returns whether it is the first one after a rest.
+    pub(super) fn begin_turn(&mut self, is_short: bool) -> bool {
+        // A server that is busy with clients leaves the dump only a third of its time anyway.
+        self.turns = if is_short || self.is_resting { self.turns + 1 } else { 0 };
+        std::mem::take(&mut self.is_resting)
+    }
+
+    /// Returns the rest that is due, when the server has run this number of commands.
+    pub(super) fn due(&mut self, commands: u64) -> Duration {
+        const TURNS: u32 = 12;
+        /// The timer rounds this up to about a millisecond.
+        const REST: Duration = Duration::from_micros(100);
+        if self.turns >= TURNS {
+            self.is_resting =
+                std::mem::replace(&mut self.commands, commands) != commands && self.has_few_cores;
+            self.turns = 0;
+        }
+        if self.is_resting { REST } else { Duration::ZERO }
+    }
 }
 
 /// Lets the calling thread give way to those that serve clients, for the rest of its life.
@@ -70,3 +112,24 @@ fn ask_for(slice_ns: u64, nicer: i32) {
 
 #[cfg(not(target_os = "linux"))]
 fn ask_for(_: u64, _: i32) {}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_dump_beside_a_few_commands_on_few_cores_rests() {
+        let rests_in_120_turns = |has_few_cores, is_short, commands_in_turn: u64| {
+            let mut rests = Rests { has_few_cores, ..Rests::new() };
+            let rests_after = |turn: &u64| {
+                rests.begin_turn(is_short);
+                !rests.due(turn * commands_in_turn).is_zero()
+            };
+            (1..=120).filter(rests_after).count()
+        };
+        assert_eq!(rests_in_120_turns(true, true, 1), 10);
+        assert_eq!(rests_in_120_turns(true, true, 0), 0, "no client");
+        assert_eq!(rests_in_120_turns(true, false, 1), 0, "a busy server");
+        assert_eq!(rests_in_120_turns(false, true, 1), 0, "many cores");
+    }
+}

@@ -422,13 +422,13 @@ impl Server<'_> {
         source.limit_keys(if delay.is_zero() { u64::MAX } else { 1 });
         let before = source.taken_keys();
         let step = self.encode_dump(&mut source);
-        let keys = u32::try_from(source.taken_keys() - before).unwrap_or(u32::MAX);
+        let pause = source.pause(delay, source.taken_keys() - before, self.control.stats.commands);
         if let Some(dump) = &mut self.control.replication.dump
             && !matches!(step, RawStep::Done(_))
         {
             dump.source = Some(source);
         }
-        (step, delay.saturating_mul(keys))
+        (step, pause)
     }
 
     /// Adds the next piece, and wakes the connections of the replicas.

@@ -356,8 +356,8 @@ impl Server<'_> {
         let mut rewrite = self.control.aof.rewrite.take_if(|rewrite| rewrite.id == id)?;
         let before = rewrite.dump.keys().0;
         let step = self.encode_dump(&mut rewrite.dump);
-        let keys = u32::try_from(rewrite.dump.keys().0 - before).unwrap_or(u32::MAX);
-        let (writer, pause) = (rewrite.writer.clone(), rewrite.delay.saturating_mul(keys));
+        let (writer, keys) = (rewrite.writer.clone(), rewrite.dump.keys().0 - before);
+        let pause = rewrite.dump.pause(rewrite.delay, keys, self.control.stats.commands);
         self.control.aof.rewrite = Some(rewrite);
         // A client may be waiting because too much of the dump was in memory.
         self.control.aof.ring.notify_one();
