@@ -152,6 +152,7 @@ pub mod migrate;
 pub mod migration;
 mod note;
 pub mod pace;
+mod paxos;
 mod protocol;
 pub mod recipe;
 mod route;

@@ -32,7 +32,7 @@ const LAYERS: &[Layers] = &[
         package: "model",
         folder: "",
         order: "clone_in_place < compact < types < mutation < rules < config < message < note < wire < input < effect < pace \
-                < state < text < route < protocol < migration < shard < migrate < recipe < check",
+                < state < text < route < protocol < paxos < migration < shard < migrate < recipe < check",
         // An input holds a command or a report, which stand beside their rules. Seeded faults name the
         // effects that they drop. The state holds the jobs of migrations, and a rule of another crate gets
         // their inputs.

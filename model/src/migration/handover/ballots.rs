@@ -5,8 +5,9 @@
 //! of, and else that the slots stay. So only the target can introduce the move.
 
 use super::call::Call;
-use super::record::{Handover, Lead, MAX_VOTERS, Outcome, Proposal, Terms};
+use super::record::{Outcome, Proposal, Terms};
 use crate::migration::{JobName, Role};
+use crate::paxos::Answer;
 use crate::protocol::step::{StepContext, mutation};
 use crate::state::NodeState;
 use crate::types::id::NodeId;
@@ -40,11 +41,8 @@ impl NodeState {
         }
         self.promises_all(cx.out);
         let Some(record) = self.record_mut(job) else { return };
-        let place = record.terms.voters().position(|id| id == me).unwrap_or(0) as u64;
-        let round = (record.promised / MAX_VOTERS as u64 + 1).checked_mul(MAX_VOTERS as u64);
-        let Some(ballot) = round.map(|first| first + place) else { return };
-        (record.promised, record.lead) = (ballot, Some(Lead::Preparing(None)));
-        record.heard.clear();
+        let place = record.terms.voters().position(|id| id == me).unwrap_or(0);
+        let Some(ballot) = record.ballots().begin(place) else { return };
         let accepted = record.accepted;
         self.save_fsync();
         self.promised(job, me, ballot, accepted, cx);
@@ -75,26 +73,21 @@ impl NodeState {
         if let Some(outcome) = record.outcome {
             return Some(Call::Decided { job, outcome });
         }
-        if ballot < record.promised && !(proposal.is_some() && mutation!(cx.config, BreaksPromise)) {
-            return Some(Call::Refused { job, ballot: record.promised });
-        }
-        let before = (record.promised, record.accepted);
-        record.accepted = proposal.map(|outcome| (ballot, outcome)).or(record.accepted);
-        let accepted = record.accepted;
-        record.promise(ballot);
-        if before != (ballot.max(before.0), accepted) {
+        let (answer, has_changed) = record.ballots().answer(ballot, proposal, cx.config);
+        if has_changed {
             if mutation!(cx.config, BallotIsNotDurable) { self.save() } else { self.save_fsync() }
         }
-        Some(match proposal {
-            Some(_) => Call::Accepted { job, ballot },
-            None => Call::Promise { job, ballot, accepted },
+        Some(match answer {
+            Answer::Refused(ballot) => Call::Refused { job, ballot },
+            Answer::Promise(accepted) => Call::Promise { job, ballot, accepted },
+            Answer::Accepted => Call::Accepted { job, ballot },
         })
     }
 
     /// Handles the refusal of my ballot. I promise the later one, and save that like any promise.
     pub(super) fn give_way(&mut self, job: JobName, ballot: u64, cx: &StepContext<'_>) {
-        let led = self.record_mut(job).filter(|record| record.lead.is_some());
-        if led.is_some_and(|record| record.promise(ballot)) && !mutation!(cx.config, PromiseIsNotSaved) {
+        let has_promised = self.record_mut(job).is_some_and(|record| record.ballots().give_way(ballot));
+        if has_promised && !mutation!(cx.config, PromiseIsNotSaved) {
             self.save_fsync();
         }
     }
@@ -114,22 +107,17 @@ impl NodeState {
         accepted: Option<Proposal>,
         cx: &mut StepContext<'_>,
     ) {
-        let Some(record) = self.record_mut(job).filter(|record| record.promised == ballot) else { return };
-        let Some(Lead::Preparing(latest)) = record.lead else { return };
-        let latest = latest.max(accepted).filter(|_| !mutation!(cx.config, IgnoresAcceptedMove));
-        record.lead = Some(Lead::Preparing(latest));
-        record.heard.insert(voter);
+        let Some(record) = self.record_mut(job) else { return };
+        let Some(latest) = record.ballots().count_promise(voter, ballot, accepted, cx.config) else { return };
         if record.heard.len() >= record.terms.majority() {
-            self.propose(job, latest.map_or(Outcome::Stayed, |(_, outcome)| outcome), cx);
+            self.propose(job, latest.unwrap_or(Outcome::Stayed), cx);
         }
     }
 
     /// Proposes an outcome in my ballot, and votes for it.
     pub(super) fn propose(&mut self, job: JobName, outcome: Outcome, cx: &mut StepContext<'_>) {
         let Some(record) = self.record_mut(job) else { return };
-        let ballot = record.promised;
-        (record.accepted, record.lead) = (Some((ballot, outcome)), Some(Lead::Proposing));
-        record.heard.clear();
+        let ballot = record.ballots().propose(outcome);
         if let Outcome::Moved(epoch) = outcome {
             self.current_epoch = self.current_epoch.max(epoch);
         }
@@ -145,26 +133,13 @@ impl NodeState {
     /// - **Worlds**: `handover-time-limit`, `handover-source-dies`
     /// - **Seeded faults**: `TargetDecidesAlone` (S6)
     pub(super) fn voted(&mut self, job: JobName, voter: NodeId, ballot: u64, cx: &mut StepContext<'_>) {
-        let Some(record) = self.record_mut(job).filter(|record| record.promised == ballot) else { return };
-        let (Some(Lead::Proposing), Some((_, outcome))) = (record.lead, record.accepted) else { return };
-        record.heard.insert(voter);
+        let Some(record) = self.record_mut(job) else { return };
+        let Some(outcome) = record.ballots().count_vote(voter, ballot) else { return };
         let is_alone = ballot == 0 && mutation!(cx.config, TargetDecidesAlone);
         if record.heard.len() >= record.terms.majority() || is_alone {
             let voters = record.terms.voters().collect();
             self.learn(job, outcome, cx);
             self.call_unheard(voters, &Call::Decided { job, outcome });
         }
-    }
-}
-
-impl Handover {
-    /// Promises a ballot of another node, and gives mine up. Returns false unless it is a later one.
-    fn promise(&mut self, ballot: u64) -> bool {
-        let is_later = self.promised < ballot;
-        if is_later {
-            (self.promised, self.lead) = (ballot, None);
-            self.heard.clear();
-        }
-        is_later
     }
 }

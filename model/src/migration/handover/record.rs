@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use crate::migration::{JobName, Role};
+use crate::paxos::{self, Ballots};
 use crate::state::NodeState;
 use crate::state::digest::Hash;
 use crate::state::value::Digested;
@@ -11,7 +12,7 @@ use crate::types::id::{Epoch, NodeId};
 use crate::types::slot::SlotSet;
 
 /// The greatest number of voters of one hand-over.
-pub const MAX_VOTERS: usize = 256;
+pub const MAX_VOTERS: usize = paxos::ROUND as usize;
 /// The greatest number of voters that belong to neither shard.
 pub const MAX_WITNESSES: usize = 31;
 /// The greatest number of records of one node. With that many it takes part in no further hand-over.
@@ -82,17 +83,9 @@ impl Outcome {
 }
 
 /// A proposal with the number of its ballot.
-pub(crate) type Proposal = (u64, Outcome);
-
+pub(crate) type Proposal = paxos::Proposal<Outcome>;
 /// A ballot that this node leads.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub(crate) enum Lead {
-    /// It collects promises. The value is the latest proposal that one of them has named.
-    Preparing(Option<Proposal>),
-    /// It collects votes for the proposal that it has accepted itself.
-    Proposing,
-}
+pub(crate) type Lead = paxos::Lead<Outcome>;
 
 /// The record of one hand-over at one node.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -150,13 +143,14 @@ impl Handover {
     /// [`JobInput::Overdue`](crate::migration::JobInput::Overdue), in milliseconds. Safety does not
     /// depend on it.
     ///
-    /// It doubles with each round of ballots after the first. Otherwise leaders would keep outbidding
-    /// each other wherever a ballot takes longer, and the slots would stay frozen. The limit follows
-    /// the node timeout, because an election waits this long for a dead leader.
+    /// It doubles with each round of ballots after the first.
     pub fn patience_ms(&self, node_timeout_ms: u64) -> u64 {
-        let doublings = (self.promised / MAX_VOTERS as u64).saturating_sub(1).min(4);
-        let limit = 2 * node_timeout_ms.clamp(1_000, 4_000);
-        ((node_timeout_ms / 4).clamp(500, 2_000) << doublings).min(limit)
+        paxos::patience_ms(self.promised, node_timeout_ms)
+    }
+
+    pub(super) fn ballots(&mut self) -> Ballots<'_, Outcome> {
+        let Self { promised, accepted, lead, heard, .. } = self;
+        Ballots { promised, accepted, lead, heard }
     }
 
     /// Whether this node acts for a shard, and does not know the outcome.
