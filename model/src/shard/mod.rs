@@ -42,6 +42,8 @@
 //! ```
 
 pub(crate) mod admission;
+#[doc(hidden)]
+pub mod commit;
 pub mod conf;
 pub mod confirmation;
 pub mod durability;

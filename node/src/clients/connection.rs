@@ -169,7 +169,6 @@ impl Connection {
         server.control.turn = None;
         server.hand_over();
         server.hold_output(client, unsent, before);
-        server.hold_answer(client, unsent);
         let (now, offset) = (server.data.now_ms, server.control.replication_offset());
         self.has_woken_replicas =
             offset != offset_before && !server.control.replication.replicas().is_empty();
@@ -367,15 +366,15 @@ impl Connection {
             Poll::Pending => {
                 self.input.give_back();
                 self.input.update_sizes(session);
-                self.is_parked = self.park(session, control.aof.kept());
+                self.is_parked = self.park(session);
                 Poll::Pending
             }
         }
     }
 
     /// Lets the rounds wait for the socket, if the task has nothing else to do. Returns whether they do.
-    /// Writes up to the group `kept` are safe. Output that is released later wakes the task if needed.
-    fn park(&self, session: &mut Session, kept: u64) -> bool {
+    /// Output that is released later wakes the task if needed.
+    fn park(&self, session: &Session) -> bool {
         let Some(enqueue) = &self.enqueue else { return false };
         let is_idle = self.input.is_empty()
             && session.ahead.is_empty()
@@ -383,7 +382,7 @@ impl Connection {
             && session.blocked.is_none()
             && session.replica.is_none()
             && session.inflow.is_none()
-            && session.outbox.ready(kept).is_empty();
+            && session.outbox.released().is_empty();
         let mut stream = self.stream.borrow_mut();
         let socket = stream.plain_socket().filter(|_| is_idle);
         socket.is_some_and(|socket| socket.poll_read_ready(&mut Context::from_waker(enqueue)).is_pending())
@@ -411,8 +410,8 @@ impl Connection {
     /// Parks the connection again after a round, or gives it back to its task.
     pub(super) fn end_round(&mut self) {
         let shared = Rc::clone(&self.shared);
-        let control = &mut shared.borrow_mut().control;
-        if self.is_parked && !self.park(&mut control.clients[self.client], control.aof.kept()) {
+        let control = &shared.borrow().control;
+        if self.is_parked && !self.park(&control.clients[self.client]) {
             self.unpark();
         }
     }

@@ -137,14 +137,15 @@ impl Rounds {
     fn write(&mut self, round: &Round) {
         let mut engine = self.shared.borrow_mut();
         let mut server = engine.server();
-        let (kept, clients) = (server.control.aof.kept(), &mut server.control.clients);
         let (mut writers, mut lens) = (Vec::with_capacity(round.len()), [0; CLIENTS]);
         for connection in round.iter().map(|it| it.borrow()).filter(|it| it.is_parked) {
-            let session = &mut clients[connection.client];
-            if session.close != Close::Now && !session.outbox.ready(kept).is_empty() {
+            server.control.release_output(connection.client);
+            let session = &server.control.clients[connection.client];
+            if session.close != Close::Now && !session.outbox.released().is_empty() {
                 writers.push(connection);
             }
         }
+        let clients = &server.control.clients;
         if let [only] = &writers[..] {
             lens[0] = only.stream.borrow_mut().try_write(clients[only.client].outbox.released()).unwrap_or(0);
         } else {

@@ -9,6 +9,7 @@ mod blocked;
 mod call;
 mod clients;
 mod command;
+mod commit;
 mod databases;
 mod dispatch;
 mod evict;
@@ -88,6 +89,7 @@ pub(crate) use tracking::{Tracker, TrackingMode};
 pub use transaction::Transaction;
 
 use access::Access;
+use commit::Commit;
 use evict::Policy;
 use limits::OutputLimit;
 use moves::Moves;
@@ -163,6 +165,7 @@ pub struct Control {
     /// Present if the engine only reads data files for another program.
     pub(crate) offline: Option<Offline>,
     standstill: Standstill,
+    commit: Commit,
     /// 40 random hexadecimal digits, new at each start.
     pub run_id: String,
     /// The replicas of this server, and its master.
@@ -528,6 +531,7 @@ impl Engine {
             moves: Moves::default(),
             offline: None,
             standstill: Standstill::default(),
+            commit: Commit::default(),
             run_id: random_hex(),
             replication: Replication::default(),
             dumps: 0,

@@ -9,6 +9,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::task::Poll;
 
+use slotproof_model::shard::commit::{CommitPoint, Requirement};
 use tokio::sync::Notify;
 
 use super::{Place, Server};
@@ -24,20 +25,14 @@ pub struct Outbox {
     /// Present while the stream is lent: the number of unsent bytes when that began, and the size
     /// of its buffer in bytes.
     lent: Option<(usize, usize)>,
-    /// Parts of the output that may not be sent yet. Each entry has the position at which the part
-    /// begins, counted from the first byte that was ever sent. It also has the group of writes that
-    /// the part waits for (see [`crate::persistence::Aof`]).
-    held: VecDeque<(u64, u64)>,
-    /// Parts of the output that wait for a replica, in their order.
-    awaits_replica: VecDeque<ReplicaWait>,
-    /// The replies for the next of these parts.
+    /// Parts of the output that may not be sent yet, in their order.
+    holds: VecDeque<Hold>,
+    /// The replies for the next part that awaits a verdict.
     promises: Vec<Promise>,
     /// How many such parts there have been.
-    replica_waits: u64,
+    verdicts: u64,
     /// Whether a command that may write has run since the output was last empty.
     pub(super) answers_write: bool,
-    /// Whether all output waits, because the node may have been replaced during a standstill.
-    pub(super) is_doubted: bool,
     /// How many bytes have been sent.
     left: u64,
     /// Since when the output has been above the soft limit, as Unix time in milliseconds.
@@ -49,10 +44,10 @@ pub struct Outbox {
 /// A reply that relies on a replica: its positions in the output, and the error that may replace it.
 type Promise = (Range<u64>, &'static str);
 
-/// A part of the output that waits for a replica.
+/// A part of the output that waits. All later output waits with it.
 #[derive(Debug)]
-struct ReplicaWait {
-    number: u64,
+struct Hold {
+    needs: Requirement,
     /// Where it begins, counted from the first byte that was ever sent.
     from: u64,
     promises: Vec<Promise>,
@@ -105,12 +100,17 @@ impl Outbox {
         &mut self.stream
     }
 
-    /// Holds back all output after the first `from` unsent bytes, until a group of writes is safe.
-    /// The numbers of groups grow. Returns false if output waits for this group already.
-    pub(crate) fn hold(&mut self, from: usize, group: u64) -> bool {
-        let is_new = self.held.back().is_none_or(|&(_, last)| last < group);
+    /// Holds back all output after the first `from` unsent bytes, until the commit point meets a
+    /// requirement. Returns false if that output waits for as much already.
+    pub(crate) fn hold(&mut self, from: usize, needs: Requirement) -> bool {
+        let from = self.left + from as u64;
+        // Only the first part is looked at, so no part may begin behind a later one.
+        self.holds.iter_mut().rev().take_while(|it| it.from > from).for_each(|it| it.from = from);
+        let is_new = self.holds.back().is_none_or(|last| !last.needs.covers(&needs));
         if is_new {
-            self.held.push_back((self.left + from as u64, group));
+            let promises =
+                if needs.verdict.is_some() { std::mem::take(&mut self.promises) } else { Vec::new() };
+            self.holds.push_back(Hold { needs, from, promises });
         }
         is_new
     }
@@ -124,10 +124,9 @@ impl Outbox {
     /// Holds back all output after the first `from` unsent bytes. Returns the number of this wait, for
     /// [`Outbox::end_replica_wait`] or [`Outbox::fail_replica_wait`].
     pub(crate) fn await_replica(&mut self, from: usize) -> u64 {
-        self.replica_waits += 1;
-        let (number, promises) = (self.replica_waits, std::mem::take(&mut self.promises));
-        self.awaits_replica.push_back(ReplicaWait { number, from: self.left + from as u64, promises });
-        number
+        self.verdicts += 1;
+        self.hold(from, Requirement { verdict: Some(self.verdicts), ..Requirement::default() });
+        self.verdicts
     }
 
     /// Ends a wait for a replica.
@@ -137,16 +136,15 @@ impl Outbox {
 
     /// Ends a wait for a replica, and replaces its promises by their errors. The stream must not be lent.
     pub(crate) fn fail_replica_wait(&mut self, number: u64) {
-        let Some(wait) = self.take_replica_wait(number) else { return };
+        // Such a connection is closed anyway, and the old positions mean nothing.
+        if self.stream.is_cut() {
+            return self.wake.notify_one();
+        }
+        let Some(promises) = self.take_replica_wait(number) else { return };
         let new = self.stream.another();
         let old = std::mem::replace(&mut self.stream, new);
-        if old.is_cut() {
-            // The connection is closed anyway, and the old positions mean nothing.
-            self.stream = old;
-            return self.awaits_replica.push_front(wait);
-        }
         let (pending, mut copied) = (old.pending(), 0);
-        for (bytes, error) in &wait.promises {
+        for (bytes, error) in &promises {
             self.stream.raw(&pending[copied..(bytes.start - self.left) as usize]);
             self.stream.error(error);
             copied = (bytes.end - self.left) as usize;
@@ -159,54 +157,52 @@ impl Outbox {
                 *position = *position - old_end + new_end;
             }
         };
-        self.held.iter_mut().for_each(|(from, _)| shift(from));
-        for later in self.awaits_replica.iter_mut().filter(|other| other.number > number) {
+        for later in &mut self.holds {
             shift(&mut later.from);
-            for (bytes, _) in &mut later.promises {
+            for (bytes, _) in later.promises.iter_mut().filter(|_| later.needs.verdict > Some(number)) {
                 shift(&mut bytes.start);
                 shift(&mut bytes.end);
             }
         }
     }
 
-    fn take_replica_wait(&mut self, number: u64) -> Option<ReplicaWait> {
+    fn take_replica_wait(&mut self, number: u64) -> Option<Vec<Promise>> {
         self.wake.notify_one();
-        let index = self.awaits_replica.iter().position(|wait| wait.number == number)?;
-        self.awaits_replica.remove(index)
+        let hold = self.holds.iter_mut().find(|it| it.needs.verdict == Some(number))?;
+        hold.needs.verdict = None;
+        Some(std::mem::take(&mut hold.promises))
     }
 
     /// Holds back all output, if it answers a write or is about to.
     pub(super) fn doubt_writes(&mut self) {
-        self.is_doubted |= self.answers_write && (self.lent.is_some() || self.unsent() > 0);
+        if self.answers_write && (self.lent.is_some() || self.unsent() > 0) && !self.is_doubted() {
+            let needs = Requirement { is_doubted: true, ..Requirement::default() };
+            self.holds.push_front(Hold { needs, from: self.left, promises: Vec::new() });
+        }
+    }
+
+    /// Whether all output waits, because the node may have been replaced during a standstill.
+    pub(super) fn is_doubted(&self) -> bool {
+        self.holds.front().is_some_and(|it| it.needs.is_doubted)
     }
 
     /// Whether output may have to wait for a write or for other nodes.
     pub(crate) fn has_waits(&self) -> bool {
-        !self.held.is_empty() || !self.awaits_replica.is_empty() || self.is_doubted
+        !self.holds.is_empty()
     }
 
-    /// Returns the output that may be sent now. Writes up to the group `kept` are safe.
-    pub(crate) fn ready(&mut self, kept: u64) -> &[u8] {
-        while self.held.front().is_some_and(|(_, group)| *group <= kept) {
-            self.held.pop_front();
+    /// Ends the waits that a commit point meets.
+    pub(super) fn release(&mut self, point: &CommitPoint) {
+        while self.holds.front().is_some_and(|it| point.meets(&it.needs)) {
+            self.holds.pop_front();
         }
-        self.released()
     }
 
-    /// Returns the output that may be sent, as far as [`Outbox::ready`] has learned of safe writes.
+    /// Returns the output that may be sent, as of the last [`Outbox::release`].
     pub(crate) fn released(&self) -> &[u8] {
         let pending = self.stream.pending();
-        if !self.has_waits() {
-            return pending;
-        }
-        if self.is_doubted {
-            return &[];
-        }
-        let held_from = self.held.front().map(|(from, _)| from);
-        let waits_from =
-            held_from.into_iter().chain(self.awaits_replica.front().map(|wait| &wait.from)).min();
-        let free = waits_from.map_or(u64::MAX, |from| from - self.left);
-        &pending[..usize::try_from(free).unwrap_or(usize::MAX).min(pending.len())]
+        let Some(first) = self.holds.front() else { return pending };
+        &pending[..usize::try_from(first.from - self.left).unwrap_or(usize::MAX).min(pending.len())]
     }
 
     /// Notes that some bytes have been sent.
@@ -255,7 +251,8 @@ impl Server<'_> {
     ) -> io::Result<()> {
         const MOST_PIECES: usize = 32;
         let (now, control) = (self.data.now_ms, &mut *self.control);
-        let (kept, session, mut sent) = (control.aof.kept(), &mut control.clients[client], 0);
+        control.release_output(client);
+        let (session, mut sent) = (&mut control.clients[client], 0);
         loop {
             // A replica reads the common stream directly from its buffer, after all replies.
             let has_replies = session.outbox.unsent() > 0;
@@ -269,7 +266,7 @@ impl Server<'_> {
                     }
                     if count == 0 { break } else { write(&pieces[..count]) }
                 }
-                None => match session.outbox.ready(kept) {
+                None => match session.outbox.released() {
                     [] => break,
                     ready => write(&[IoSlice::new(ready)]),
                 },
@@ -312,17 +309,32 @@ impl Server<'_> {
 
 #[cfg(test)]
 mod tests {
+    use slotproof_model::shard::durability::Log;
+
     use super::*;
+
+    impl Outbox {
+        fn hold_for(&mut self, from: usize, written: u64) -> bool {
+            self.hold(from, Requirement { written, ..Requirement::default() })
+        }
+
+        fn ready(&mut self, written: u64) -> &[u8] {
+            let mut log = Log::default();
+            log.written = written;
+            self.release(&CommitPoint::new(&log, false));
+            self.released()
+        }
+    }
 
     #[test]
     fn output_waits_for_the_writes_that_it_acknowledges() {
         let mut outbox = Outbox::default();
         outbox.send(b"read ");
-        assert!(outbox.hold(5, 3));
+        assert!(outbox.hold_for(5, 3));
         outbox.send(b"written ");
-        assert!(!outbox.hold(13, 3), "it waits for that already");
+        assert!(!outbox.hold_for(13, 3), "it waits for that already");
         outbox.send(b"again ");
-        assert!(outbox.hold(19, 4));
+        assert!(outbox.hold_for(19, 4));
         outbox.send(b"last");
         assert_eq!(outbox.ready(2), b"read ");
         outbox.advance(4);
@@ -341,7 +353,7 @@ mod tests {
         outbox.send(b"restored ");
         let second = outbox.await_replica(14);
         outbox.send(b"again ");
-        outbox.hold(20, 3);
+        outbox.hold_for(20, 3);
         outbox.send(b"written");
         assert_eq!(outbox.ready(2), b"read ");
         outbox.advance(5);
@@ -365,7 +377,7 @@ mod tests {
         outbox.note_promise(6..7, "-THREE");
         let second = outbox.await_replica(5);
         outbox.send(b"written");
-        outbox.hold(7, 3);
+        outbox.hold_for(7, 3);
         outbox.fail_replica_wait(first);
         assert_eq!(outbox.ready(2), b"a-ONE\r\nb-TWO\r\nc");
         outbox.advance(15);

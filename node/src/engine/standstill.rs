@@ -58,10 +58,11 @@ impl Server<'_> {
         }
         for client in self.control.clients.places() {
             let session = &mut self.control.clients[client];
-            if session.outbox.is_doubted && (drops_replies || session.close == Close::Now) {
+            if session.outbox.is_doubted() && (drops_replies || session.close == Close::Now) {
                 session.kill();
-            } else if std::mem::take(&mut session.outbox.is_doubted) {
+            } else if session.outbox.is_doubted() {
                 session.outbox.wake.notify_one();
+                self.control.release_output(client);
             }
         }
         self.wake_postponed();

@@ -2,6 +2,7 @@
 //!
 //! A replica names its durable offset in each acknowledgement: `REPLCONF ACK offset FACK offset`.
 
+use slotproof_model::shard::commit::Progress;
 use slotproof_model::shard::durability::Copies;
 
 use crate::engine::{Control, Server};
@@ -21,10 +22,10 @@ pub(crate) struct FileWait {
 impl Control {
     /// Returns the copies that WAIT counts, or with `files` those that WAITAOF counts.
     pub(super) fn copies(&self, offset: i64, files: Option<FileWait>) -> Copies {
-        let online = self.replicas().map(|(_, replica)| replica).filter(|it| it.is_online());
+        let all = self.replicas().map(|(_, replica)| replica.progress());
         match files {
-            Some(wait) => Copies::on_disk(&self.aof.facts(), wait.group, offset, online.map(|it| it.durable)),
-            None => Copies::in_memory(offset, online.map(|it| it.acknowledged)),
+            Some(wait) => Copies::on_disk(&self.aof.facts(), wait.group, offset, all.map(Progress::on_disk)),
+            None => Copies::in_memory(offset, all.filter_map(Progress::in_memory)),
         }
     }
 }

@@ -41,7 +41,7 @@ impl super::Replication {
 
     /// Whether a failover is under way.
     pub fn fails_over(&self) -> bool {
-        self.failover.is_some() || self.holds_writes
+        self.failover.is_some() || self.awaits_successor
     }
 }
 
@@ -53,9 +53,9 @@ impl Server<'_> {
             let all = before.is_some_and(|pause| pause.all);
             self.set_pause(Some(Pause { until_ms: i64::MAX, all }));
             self.control.replication.pause_before = before;
-            self.control.replication.holds_writes = true;
+            self.control.replication.awaits_successor = true;
         } else {
-            self.control.replication.holds_writes = false;
+            self.control.replication.awaits_successor = false;
             self.end_pause();
             let before = self.control.replication.pause_before.take();
             self.set_pause(before.filter(|pause| pause.until_ms > self.data.now_ms));
@@ -127,7 +127,7 @@ impl Server<'_> {
         }
         let has_all = |&place: &Place| {
             let replica = self.control.clients[place].replica.as_ref();
-            replica.is_some_and(|r| r.is_online() && r.acknowledged == position)
+            replica.is_some_and(|r| r.progress().in_memory() == Some(position))
         };
         let found = match &failover.target {
             Some(address) => self.find_replica(address).filter(has_all),

@@ -4,7 +4,6 @@
 use slotproof_model::shard::confirmation::{self, Phase, Replica, Stream, Subject, Verdict, Wait};
 use slotproof_model::{Config, Rules};
 
-use super::Stage;
 use crate::config::key;
 use crate::engine::{Blocked, Call, Control, Place, ReplyMode, Server, Waiting};
 use crate::resp::Reply;
@@ -80,7 +79,7 @@ impl Control {
         let streams = acknowledging.map(|(session, replica)| {
             let (ip, port) = session.replica_address();
             // The offset 0 is that of a replica which has acknowledged nothing.
-            Stream::new(ip, port, replica.stage == Stage::Online && replica.acknowledged >= offset.max(1))
+            Stream::new(ip, port, replica.progress().has(offset.max(1)))
         });
         let newcomers = self.replication.answers.newcomers.iter();
         streams.chain(newcomers.map(|((ip, port), _)| Stream::new(ip.clone(), *port, false))).collect()

@@ -128,7 +128,7 @@ impl Server<'_> {
         };
         let request = asked.unwrap_or_else(|| {
             // A replica that has taken over may have acknowledged all earlier entries.
-            if !self.control.replication.holds_writes {
+            if !self.control.replication.awaits_successor {
                 self.control.propagation.add_for_replicas(OwnedArgs::new(["PING"]).args());
             }
             HeldRequest { client, offset: self.ask_for_end_of_stream(), kind, until_ms }

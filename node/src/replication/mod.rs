@@ -89,7 +89,7 @@ pub struct Replication {
     breaks: u64,
     failover: Option<Failover>,
     /// Whether all writes wait, because a replica takes over by CLUSTER FAILOVER.
-    holds_writes: bool,
+    awaits_successor: bool,
     /// The CLIENT PAUSE that was in force before all writes had to wait.
     pause_before: Option<Pause>,
     /// Keys with an expiry that clients have written to this server although it is a replica. The
@@ -273,7 +273,7 @@ impl Server<'_> {
     /// by CLUSTER FAILOVER, the request waits, because it would be part of the stream.
     pub(crate) fn ask_replicas(&mut self) {
         let replication = &mut self.control.replication;
-        if !replication.holds_writes && std::mem::take(&mut replication.asks) {
+        if !replication.awaits_successor && std::mem::take(&mut replication.asks) {
             self.control.propagation.add_for_replicas(OwnedArgs::new(["REPLCONF", "GETACK", "*"]).args());
         }
     }

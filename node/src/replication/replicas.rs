@@ -3,6 +3,7 @@
 
 use std::net::SocketAddr;
 
+use slotproof_model::shard::commit::{LeastReplicas, Progress};
 use slotproof_model::shard::{FullSync, Mismatch};
 
 use super::dumps::SharedDump;
@@ -89,6 +90,11 @@ impl Replica {
     /// the dump only if nothing follows, and it is no copy of later writes.
     pub fn is_online(&self) -> bool {
         self.stage == Stage::Online && !self.only_dump
+    }
+
+    /// Returns what the model judges its offsets by.
+    pub(crate) fn progress(&self) -> Progress {
+        Progress { is_online: self.is_online(), applied: self.acknowledged, durable: self.durable }
     }
 
     /// Returns the position from which it needs the stream. `None` if it does not need the stream
@@ -211,11 +217,13 @@ impl Control {
     /// Returns how many replicas are not too far behind (`min-replicas-max-lag`), or `None` if no
     /// number is required.
     pub fn good_replicas(&self, now_ms: i64) -> Option<i64> {
-        let least = self.config.int(key::MIN_REPLICAS_TO_WRITE);
-        let lag = self.config.int(key::MIN_REPLICAS_MAX_LAG);
-        let is_good =
-            |replica: &Replica| replica.is_online() && now_ms / 1000 - replica.heard_ms / 1000 <= lag;
-        (least > 0 && lag > 0).then(|| self.replicas().filter(|(_, replica)| is_good(replica)).count() as i64)
+        let silence = |replica: &Replica| now_ms / 1000 - replica.heard_ms / 1000;
+        self.least_replicas().good(self.replicas().map(|(_, it)| (it.progress(), silence(it))))
+    }
+
+    pub(crate) fn least_replicas(&self) -> LeastReplicas {
+        let (count, max_lag_s) = (self.limits.min_replicas, self.config.int(key::MIN_REPLICAS_MAX_LAG));
+        LeastReplicas { count, max_lag_s }
     }
 }
 
@@ -255,8 +263,7 @@ impl Server<'_> {
             return Some("Replica can't interact with the keyspace");
         }
         if control.replication.master.is_none() {
-            let least = control.config.int(key::MIN_REPLICAS_TO_WRITE);
-            let lacks = least > 0 && control.good_replicas(self.data.now_ms).is_some_and(|good| good < least);
+            let lacks = control.least_replicas().refuses(control.good_replicas(self.data.now_ms));
             return (lacks && (writes(command) || queued(&writes)))
                 .then_some("-NOREPLICAS Not enough good replicas to write.");
         }

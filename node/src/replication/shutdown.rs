@@ -13,7 +13,7 @@ impl Control {
         let online = self.replicas().filter(|(_, replica)| replica.is_online());
         let offset = self.replication_offset();
         online.fold((0, 0), |(all, in_sync), (_, replica)| {
-            (all + 1, in_sync + usize::from(replica.acknowledged >= offset))
+            (all + 1, in_sync + usize::from(replica.progress().has(offset)))
         })
     }
 }

@@ -39,7 +39,7 @@ impl Control {
         let mut all = self.cluster.as_ref().map(|cluster| cluster.live_replicas()).unwrap_or_default();
         all.sort_by_cached_key(|(_, address)| {
             let connected = self.replicas().filter(|(session, _)| session.replica_address() == *address);
-            Reverse(connected.filter(|(_, it)| it.is_online()).map(|(_, it)| it.acknowledged).max())
+            Reverse(connected.filter_map(|(_, it)| it.progress().in_memory()).max())
         });
         all
     }

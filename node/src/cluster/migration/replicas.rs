@@ -63,7 +63,7 @@ impl Cluster {
     pub(super) fn lagging_replica(&self, control: &Control, need: Need) -> Option<NodeId> {
         let has_all = |(session, replica): Feed<'_>| {
             let has_saved = |job| session.node.is_none() || replica.report.imports.get(&job) == Some(&true);
-            replica.is_online() && replica.acknowledged >= need.offset && need.saved.is_none_or(has_saved)
+            replica.progress().has(need.offset) && need.saved.is_none_or(has_saved)
         };
         self.own_replicas().find(|peer| !self.feed_of(control, peer).is_some_and(has_all)).map(|peer| peer.id)
     }
@@ -82,7 +82,7 @@ impl Cluster {
         let now = server.data.now_ms;
         let stall_ms = i64::try_from(self.node_timeout).unwrap_or(i64::MAX).max(SILENT_MS);
         let ignores_import = |replica: &Replica, need: Need| {
-            replica.acknowledged >= need.offset
+            replica.progress().has(need.offset)
                 && need.saved.is_some_and(|job| !replica.report.imports.contains_key(&job))
         };
         self.own_replicas().find_map(|peer| {

@@ -185,7 +185,7 @@ impl Aof {
         }
         let Some((clients, when)) = self.released else { return false };
         let enough = if self.fsync_time < SHORT_FSYNC { clients } else { clients.div_ceil(FLIGHTS) };
-        let ready = self.waiting.iter().rev().take_while(|(group, _)| *group == self.group).count();
+        let ready = self.waiting.iter().rev().take_while(|group| **group == self.group).count();
         ready < enough && when.elapsed() < SHORT_FSYNC
     }
 

@@ -129,8 +129,8 @@ pub struct Aof {
     syncing_group: u64,
     /// Whether it was switched on, and what was durable, when that was last announced.
     announced: (bool, Option<u64>),
-    /// Clients whose output is held back, each with the group that it waits for.
-    waiting: VecDeque<(u64, Place)>,
+    /// For each reply to a write that is held back, the group that it waits for.
+    waiting: VecDeque<u64>,
     /// The clients whose requests wait until there is room for more writes.
     throttled: Vec<Place>,
     /// Groups that threads are writing, in order.
@@ -346,6 +346,16 @@ impl Aof {
         self.last_group
     }
 
+    /// Like [`Self::last_group`]. Writes that are not gathered yet will join the current group.
+    pub(crate) fn group_of_last_write(&self, is_ungathered: bool) -> u64 {
+        if is_ungathered { self.group } else { self.last_group }
+    }
+
+    /// Notes that the reply to a write waits for a group.
+    pub(crate) fn note_waiter(&mut self, group: u64) {
+        self.waiting.push_back(group);
+    }
+
     /// Returns how many bytes no thread has taken yet.
     pub(crate) fn unwritten(&self) -> usize {
         self.gathered.len()
@@ -404,23 +414,6 @@ impl Control {
 }
 
 impl Server<'_> {
-    /// Holds back a client's output from byte `from` of its unsent output on, until its writes are
-    /// safe. `before` is how many requests had been propagated before its command ran.
-    pub(crate) fn hold_output(&mut self, client: Place, from: usize, before: u64) {
-        let aof = &mut self.control.aof;
-        if aof.gathers() && self.control.propagation.requests() != before {
-            // Writes that are not gathered yet will join the current group. Otherwise they are in
-            // the group of the last writes.
-            let group = if self.control.propagation.has_writes() { aof.group } else { aof.last_group };
-            let session = &mut self.control.clients[client];
-            session.last_group = group;
-            let waits = session.inflow.as_ref().is_none_or(|inflow| inflow.waits_for_file);
-            if waits && group > aof.kept() && session.outbox.hold(from, group) {
-                aof.waiting.push_back((group, client));
-            }
-        }
-    }
-
     /// Ends the gathered writes with their place in the history, if this is a cluster node. After a
     /// restart the marks show whether a master or its replica has the newer data.
     fn gather_mark(&mut self) {

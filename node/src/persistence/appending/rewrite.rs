@@ -214,11 +214,8 @@ impl Server<'_> {
     /// without any write. The old files stay until the first rewrite is done.
     pub(crate) fn restart_aof(&mut self) {
         if self.control.aof.facts().dump_drops_replies() {
-            for (_, client) in std::mem::take(&mut self.control.aof.waiting) {
-                if self.control.clients.get(client).is_some_and(|session| session.outbox.has_waits()) {
-                    self.control.clients[client].kill();
-                }
-            }
+            self.control.aof.waiting.clear();
+            self.control.drop_held_output();
         }
         if self.control.aof.is_on() {
             self.stop_aof(false);

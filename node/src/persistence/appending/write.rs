@@ -1,14 +1,12 @@
 //! Writes the gathered writes to the file, and releases the replies that wait for them.
 
-use std::io;
 use std::sync::Arc;
-use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use super::groups::{Done, SHORT_FSYNC, Work};
 use super::{Failure, Fsync, Server, State};
 use crate::config::key;
-use crate::engine::{Close, Place, Shared};
+use crate::engine::Shared;
 use crate::persistence::Account;
 use crate::persistence::aof::reason;
 
@@ -244,12 +242,9 @@ impl Server<'_> {
             // The write may have blocked this thread.
             self.control.notice_standstill(Instant::now(), self.data.now_ms);
         }
-        while let Some(&(group, client)) = self.control.aof.waiting.front()
-            && group <= self.control.aof.kept()
-        {
-            self.control.aof.waiting.pop_front();
-            self.send_released(client);
-        }
+        self.send_committed();
+        let (kept, waiting) = (self.control.aof.kept(), &mut self.control.aof.waiting);
+        waiting.drain(..waiting.partition_point(|group| *group <= kept));
         if before > self.control.aof.waiting.len() {
             self.control.aof.released = Some((before, Instant::now()));
         }
@@ -259,26 +254,6 @@ impl Server<'_> {
         let state = (self.control.aof.is_on(), self.control.aof.facts().durable());
         if std::mem::replace(&mut self.control.aof.announced, state) != state {
             self.announce_durable();
-        }
-    }
-
-    /// Sends a client's output directly, because waking its task would take longer. The task is
-    /// woken if the socket does not take everything, or if there is more to do for the client.
-    fn send_released(&mut self, client: Place) {
-        let Some(session) = self.control.clients.get(client) else { return };
-        let is_simple = session.close == Close::Open && session.queued_input == 0;
-        let stream = session.stream.clone().filter(|_| is_simple);
-        let is_sent = stream.is_some_and(|stream| {
-            let mut stream = stream.borrow_mut();
-            let write = |bytes: &[u8]| match stream.try_write(bytes) {
-                Err(e) if e.kind() == io::ErrorKind::WouldBlock => Poll::Pending,
-                written => Poll::Ready(written),
-            };
-            self.send_output(client, write).is_ok()
-        });
-        let outbox = &self.control.clients[client].outbox;
-        if !is_sent || outbox.unsent() > 0 {
-            outbox.wake.notify_one();
         }
     }
 

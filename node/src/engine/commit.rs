@@ -1,0 +1,104 @@
+//! Holds the output of clients until the commit point meets its requirement, and then sends it.
+//!
+//! Each reply that a request or a wait produces passes [`Server::hold_output`], and all output leaves
+//! behind [`Control::release_output`].
+
+use std::collections::VecDeque;
+use std::io;
+use std::task::Poll;
+
+use slotproof_model::shard::commit::{CommitPoint, Requirement};
+
+use super::{Close, Control, Place, Server};
+
+/// The clients whose output waits for the commit point.
+#[derive(Debug, Default)]
+pub(crate) struct Commit {
+    /// Each has one entry for each requirement, in their order. It may have gone.
+    waiting: VecDeque<(Requirement, Place)>,
+    /// The commit point at which they were last looked at.
+    point: CommitPoint,
+}
+
+impl Control {
+    #[inline]
+    fn commit_point(&self) -> CommitPoint {
+        CommitPoint::new(&self.aof.facts(), self.standstill.holds_writes)
+    }
+
+    /// Ends the waits of a client's output that are over.
+    #[inline]
+    pub(crate) fn release_output(&mut self, client: Place) {
+        if self.clients[client].outbox.has_waits() {
+            let point = self.commit_point();
+            self.clients[client].outbox.release(&point);
+        }
+    }
+
+    /// Closes the clients whose output waits for the commit point, because it will never meet them.
+    pub(crate) fn drop_held_output(&mut self) {
+        for (_, client) in std::mem::take(&mut self.commit.waiting) {
+            if self.clients.get(client).is_some_and(|session| session.outbox.has_waits()) {
+                self.clients[client].kill();
+            }
+        }
+    }
+}
+
+impl Server<'_> {
+    /// Holds back a client's output from byte `from` of its unsent output on, until it is safe. `before` is
+    /// how many requests had been propagated before its commands ran.
+    pub(crate) fn hold_output(&mut self, client: Place, from: usize, before: u64) {
+        let control = &mut *self.control;
+        if control.aof.gathers() && control.propagation.requests() != before {
+            let written = control.aof.group_of_last_write(control.propagation.has_writes());
+            let (needs, point) = (Requirement { written, ..Requirement::default() }, control.commit_point());
+            let session = &mut control.clients[client];
+            session.last_group = written;
+            let waits = session.inflow.as_ref().is_none_or(|inflow| inflow.waits_for_file);
+            if waits && !point.meets(&needs) && session.outbox.hold(from, needs) {
+                control.aof.note_waiter(written);
+                control.commit.waiting.push_back((needs, client));
+            }
+        }
+        self.hold_answer(client, from);
+    }
+
+    /// Sends the output that the commit point meets now.
+    pub(crate) fn send_committed(&mut self) {
+        let point = self.control.commit_point();
+        if std::mem::replace(&mut self.control.commit.point, point) == point {
+            return;
+        }
+        let mut waiting = std::mem::take(&mut self.control.commit.waiting);
+        waiting.retain(|(needs, client)| {
+            let is_met = point.meets(needs);
+            if is_met {
+                self.send_released(*client);
+            }
+            !is_met
+        });
+        waiting.append(&mut self.control.commit.waiting);
+        self.control.commit.waiting = waiting;
+    }
+
+    /// Sends a client's output directly, because waking its task would take longer. The task is
+    /// woken if the socket does not take everything, or if there is more to do for the client.
+    pub(crate) fn send_released(&mut self, client: Place) {
+        let Some(session) = self.control.clients.get(client) else { return };
+        let is_simple = session.close == Close::Open && session.queued_input == 0;
+        let stream = session.stream.clone().filter(|_| is_simple);
+        let is_sent = stream.is_some_and(|stream| {
+            let mut stream = stream.borrow_mut();
+            let write = |bytes: &[u8]| match stream.try_write(bytes) {
+                Err(e) if e.kind() == io::ErrorKind::WouldBlock => Poll::Pending,
+                written => Poll::Ready(written),
+            };
+            self.send_output(client, write).is_ok()
+        });
+        let outbox = &self.control.clients[client].outbox;
+        if !is_sent || outbox.unsent() > 0 {
+            outbox.wake.notify_one();
+        }
+    }
+}
