@@ -47,6 +47,41 @@ fn a_long_value_does_not_leave_before_an_earlier_write_is_safe() {
     assert!(client.bulk() == Some(value));
 }
 
+#[test]
+fn with_always_no_client_sees_a_write_before_the_file_has_it() {
+    let home = Home::new(&["--appendfsync", "always", "--notify-keyspace-events", "KA"]);
+    let server = home.start();
+    let (mut writer, mut observer) = (server.client(), server.client());
+    assert_eq!(observer.run("DEBUG AOF-FLUSH-SLEEP 100000"), "+OK");
+    let long = "SETRANGE third 100000 x";
+    // The reader's request, whether it comes before the write, and the write.
+    for (read, waits, write) in [
+        ("GET first", false, "SET first 1"),
+        ("KEYS second", false, "SET second 1"),
+        ("GET third", false, long),
+        ("XREAD BLOCK 0 STREAMS fourth 0", true, "XADD fourth 1-1 a b"),
+        ("SUBSCRIBE __keyspace@0__:fifth", true, "SET fifth 1"),
+    ] {
+        let (mut reader, changes) = (server.client(), info(&mut observer, "rdb_changes_since_last_save"));
+        let send = |client: &mut TestClient, line: &str| client.send_raw(format!("{line}\r\n").as_bytes());
+        if read.starts_with("SUB") {
+            reader.run(read);
+        } else if waits {
+            send(&mut reader, read);
+            wait_for("the reader waits", || info(&mut observer, "blocked_clients") == 1);
+        }
+        send(&mut writer, write);
+        if !waits {
+            wait_for("the write has run", || info(&mut observer, "rdb_changes_since_last_save") > changes);
+            send(&mut reader, read);
+        }
+        reader.line();
+        let file = fs::read(home.path("appendonly.aof.1.incr.aof")).expect("the file");
+        assert!(String::from_utf8_lossy(&file).contains(write.split(' ').nth(1).expect("a key")), "{read}");
+        writer.reply();
+    }
+}
+
 pub(crate) fn assert_has_no_reply(client: &TestClient) {
     client.stream.set_nonblocking(true).expect("a socket");
     assert_eq!(client.stream.peek(&mut [0]).map_err(|e| e.kind()), Err(std::io::ErrorKind::WouldBlock));

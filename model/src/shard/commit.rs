@@ -8,6 +8,8 @@ use super::durability::Log;
 pub struct Requirement {
     /// The group of the append-only file with the writes that it acknowledges.
     pub written: u64,
+    /// The group with the last write that it may show ([`Log::holds_reads`]).
+    pub seen: u64,
     /// Whether it acknowledges a write of a master that has stood still ([`super::Waking`]).
     pub is_doubted: bool,
     /// The number under which it awaits a [verdict](super::confirmation::decide). The shell removes it.
@@ -17,7 +19,10 @@ pub struct Requirement {
 impl Requirement {
     /// Whether output behind this requirement need not wait for the other one too.
     pub fn covers(&self, other: &Self) -> bool {
-        self.written >= other.written && self.is_doubted >= other.is_doubted && other.verdict.is_none()
+        self.written >= other.written
+            && self.seen >= other.seen
+            && self.is_doubted >= other.is_doubted
+            && other.verdict.is_none()
     }
 }
 
@@ -25,6 +30,7 @@ impl Requirement {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CommitPoint {
     written: u64,
+    seen: u64,
     doubts: bool,
 }
 
@@ -32,13 +38,17 @@ impl CommitPoint {
     /// `doubts` is [`super::WakingVerdict::holds_writes`].
     #[inline]
     pub fn new(log: &Log, doubts: bool) -> Self {
-        Self { written: log.acknowledged(), doubts }
+        let seen = if log.holds_reads() { log.written } else { u64::MAX };
+        Self { written: log.acknowledged(), seen, doubts }
     }
 
     /// Whether output with this requirement may leave.
     #[inline]
     pub fn meets(&self, needs: &Requirement) -> bool {
-        needs.written <= self.written && !(needs.is_doubted && self.doubts) && needs.verdict.is_none()
+        needs.written <= self.written
+            && needs.seen <= self.seen
+            && !(needs.is_doubted && self.doubts)
+            && needs.verdict.is_none()
     }
 }
 

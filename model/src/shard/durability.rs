@@ -26,6 +26,8 @@ pub struct Log {
     pub synced: u64,
     /// The last group before the dump of a master, until a rewrite has made that dump durable.
     pub before_dump: Option<u64>,
+    /// Whether the last attempt to write it has failed.
+    pub is_failing: bool,
 }
 
 impl Log {
@@ -45,6 +47,13 @@ impl Log {
     #[inline]
     pub fn acknowledged(&self) -> u64 {
         self.held_after().unwrap_or(self.written)
+    }
+
+    /// Whether a reply that shows a write waits for it like the reply to that write. Otherwise a client could
+    /// read a value that a power failure takes back. A full disk must not stop reads.
+    #[inline]
+    pub fn holds_reads(&self) -> bool {
+        self.syncs_always && self.is_listed && !self.is_failing
     }
 
     /// Whether a server refuses writes, because their replies would wait and no file would get them.

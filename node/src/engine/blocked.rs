@@ -312,8 +312,9 @@ impl Server<'_> {
         if self.control.standstill.holds_writes {
             outbox.doubt_writes();
         }
-        self.hold_output(client, unsent, requests);
+        self.control.clients[client].outbox.shows_data = true;
         self.give_reply(client, reply, mark);
+        self.hold_output(client, unsent, requests);
         true
     }
 
@@ -376,6 +377,8 @@ impl Server<'_> {
         }
         let wait = self.end_key_wait(client);
         self.control.clients[client].blocked = None;
+        // It says that the keys have had nothing for the client.
+        self.control.clients[client].outbox.shows_data |= why == Unblocked::TimedOut && wait.is_some();
         if let Some(code) = reply.take_failure() {
             if let Some(wait) = wait {
                 self.control.stats.of(wait.command.id).failed += 1;

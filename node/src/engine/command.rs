@@ -126,6 +126,19 @@ impl Spec {
 
 /// The bit of CLUSTER GETKEYSINSLOT, beside those of [`Flag`], whose variants are fixed.
 const LISTS_SLOT: u32 = 1 << 27;
+/// The bit of [`Command::uses_data`].
+const USES_DATA: u32 = 1 << 28;
+
+/// The commands, with all their subcommands, whose replies neither show data nor acknowledge a change of it.
+/// A server whose replies wait must still answer them, or nobody could see why, and end the wait.
+const WITHOUT_DATA: &str = "acl asking auth bgrewriteaof bgsave client cluster command config discard echo \
+    failover function|kill function|stats hello info lastsave latency memory|doctor memory|help \
+    memory|malloc-stats memory|purge memory|stats module monitor multi ping psubscribe psync pubsub \
+    punsubscribe quit readonly readwrite replconf replicaof reset role save script select shutdown slaveof \
+    slowlog ssubscribe subscribe sunsubscribe sync time unsubscribe unwatch watch";
+/// The exceptions among the subcommands of CLUSTER. The slots of a shard count as its data.
+const WITH_DATA: &str =
+    "addslots addslotsrange countkeysinslot delslots delslotsrange flushslots getkeysinslot";
 
 /// A property of a command that is checked often.
 #[derive(Clone, Copy, Debug)]
@@ -277,6 +290,11 @@ impl Command {
         ];
         let flags = flags.iter().filter(|(_, on)| *on).fold(0, |bits, (flag, _)| bits | *flag as u32);
         let flags = if full_name == "cluster|getkeysinslot" { flags | LISTS_SLOT } else { flags };
+        let is_in = |list: &str, name: &str| list.split(' ').any(|it| it == name);
+        let (container, sub) = full_name.split_once('|').unwrap_or((full_name, ""));
+        let is_without_data = (is_in(WITHOUT_DATA, container) || is_in(WITHOUT_DATA, full_name))
+            && !(container == "cluster" && is_in(WITH_DATA, sub));
+        let flags = if is_without_data { flags } else { flags | USES_DATA };
         let subs = spec.subs.iter().map(|sub| {
             // This memory is never freed. It is allocated once for each subcommand.
             let full: &'static str = Box::leak(format!("{}|{}", spec.name, sub.name).into_boxed_str());
@@ -316,6 +334,12 @@ impl Command {
     #[inline]
     pub(crate) fn moves_slot(&self) -> bool {
         self.flags & (Flag::IsSetSlot as u32 | Flag::IsMigrate as u32 | LISTS_SLOT) != 0
+    }
+
+    /// Whether its reply may show data, or acknowledge a change of it.
+    #[inline]
+    pub(crate) fn uses_data(&self) -> bool {
+        self.flags & USES_DATA != 0
     }
 
     /// Whether it deletes the keys of all slots.

@@ -26,10 +26,48 @@ impl Control {
         CommitPoint::new(&self.aof.facts(), self.standstill.holds_writes)
     }
 
+    /// Whether output that shows data may have to wait, although its client has written nothing.
+    #[inline]
+    pub(super) fn may_hold_reads(&self) -> bool {
+        self.aof.syncs_always()
+    }
+
+    /// Returns the requirement of output that shows the data as it is now.
+    fn needs_of_read(&self) -> Requirement {
+        let seen = self.aof.group_of_last_write(self.propagation.has_changes());
+        Requirement { seen, ..Requirement::default() }
+    }
+
+    /// Whether a reply that shows the data may leave at once.
+    pub(super) fn may_show_data(&self) -> bool {
+        !self.may_hold_reads() || self.commit_point().meets(&self.needs_of_read())
+    }
+
+    /// Gives a requirement to the output of a client that shows data and has none.
+    #[inline]
+    fn judge_output(&mut self, client: Place) {
+        if let Some(from) = self.clients[client].outbox.take_unjudged()
+            && self.may_hold_reads()
+            && !self.clients[client].is_peer()
+        {
+            self.hold(client, from, self.needs_of_read());
+        }
+    }
+
+    /// Returns whether the output waits, and has not waited for as much before.
+    fn hold(&mut self, client: Place, from: usize, needs: Requirement) -> bool {
+        let is_new = !self.commit_point().meets(&needs) && self.clients[client].outbox.hold(from, needs);
+        if is_new {
+            self.commit.waiting.push_back((needs, client));
+        }
+        is_new
+    }
+
     /// Ends the waits of a client's output that are over.
     #[inline]
     pub(crate) fn release_output(&mut self, client: Place) {
         if self.clients[client].outbox.has_waits() {
+            self.judge_output(client);
             let point = self.commit_point();
             self.clients[client].outbox.release(&point);
         }
@@ -52,22 +90,24 @@ impl Server<'_> {
         let control = &mut *self.control;
         if control.aof.gathers() && control.propagation.requests() != before {
             let written = control.aof.group_of_last_write(control.propagation.has_writes());
-            let (needs, point) = (Requirement { written, ..Requirement::default() }, control.commit_point());
             let session = &mut control.clients[client];
             session.last_group = written;
             let waits = session.inflow.as_ref().is_none_or(|inflow| inflow.waits_for_file);
-            if waits && !point.meets(&needs) && session.outbox.hold(from, needs) {
+            // The write is the last one, so its reply needs no second requirement as a read.
+            let needs = Requirement { written, seen: written, ..Requirement::default() };
+            if waits && control.hold(client, from, needs) {
                 control.aof.note_waiter(written);
-                control.commit.waiting.push_back((needs, client));
             }
         }
+        control.judge_output(client);
         self.hold_answer(client, from);
     }
 
     /// Sends the output that the commit point meets now.
     pub(crate) fn send_committed(&mut self) {
         let point = self.control.commit_point();
-        if std::mem::replace(&mut self.control.commit.point, point) == point {
+        // The output of a running script's client is lent.
+        if self.is_within_request() || std::mem::replace(&mut self.control.commit.point, point) == point {
             return;
         }
         let mut waiting = std::mem::take(&mut self.control.commit.waiting);

@@ -62,6 +62,7 @@ pub fn dispatch(server: &mut Server<'_>, client: Place, reply: &mut Reply, args:
                 let may_write =
                     command.has(Flag::Write) || command.has(Flag::MayPropagate) || command.has(Flag::IsExec);
                 session.outbox.answers_write |= may_write;
+                session.outbox.shows_data |= command.uses_data();
                 let first = server.control.propagation.mark();
                 run(server, client, reply, command, args);
                 // A command that only reads may delete expired keys, which need no transaction.

@@ -76,6 +76,7 @@ impl Control {
             && !(session.in_exec || session.replica.is_some() || session.inflow.is_some())
             && (session.close, session.reply_mode) == (Close::Open, ReplyMode::On)
             && !self.slot_loads.is_on()
+            && self.may_show_data()
             && len + FRAME <= self.most_output(client)
     }
 

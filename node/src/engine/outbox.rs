@@ -33,6 +33,10 @@ pub struct Outbox {
     verdicts: u64,
     /// Whether a command that may write has run since the output was last empty.
     pub(super) answers_write: bool,
+    /// Whether the lent stream has output that may show data.
+    pub(super) shows_data: bool,
+    /// Where such output begins that has no requirement yet. It is not sent before it has one.
+    unjudged: Option<u64>,
     /// How many bytes have been sent.
     left: u64,
     /// Since when the output has been above the soft limit, as Unix time in milliseconds.
@@ -61,10 +65,13 @@ impl Outbox {
 
     /// Sends a message that is not a reply to the client's running command.
     pub fn send(&mut self, message: &[u8]) {
-        self.stream.raw(message);
         if self.lent.is_none() {
+            self.unjudged.get_or_insert(self.left + self.stream.pending().len() as u64);
             self.wake.notify_one();
+        } else {
+            self.shows_data = true;
         }
+        self.stream.raw(message);
     }
 
     /// Lends the stream to a command of this client. The caller returns it with
@@ -91,7 +98,17 @@ impl Outbox {
     pub(crate) fn take_back(&mut self, mut stream: Reply) {
         self.follow(&mut stream);
         self.stream = stream;
-        self.lent = None;
+        if let Some((unsent, _)) = self.lent.take()
+            && std::mem::take(&mut self.shows_data)
+        {
+            self.unjudged.get_or_insert(self.left + unsent as u64);
+        }
+    }
+
+    /// Returns after how many unsent bytes the output without a requirement begins. The caller gives it one.
+    #[inline]
+    pub(super) fn take_unjudged(&mut self) -> Option<usize> {
+        self.unjudged.take().map(|from| (from - self.left) as usize)
     }
 
     /// The stream, while it is not lent.
@@ -157,6 +174,7 @@ impl Outbox {
                 *position = *position - old_end + new_end;
             }
         };
+        self.unjudged.iter_mut().for_each(shift);
         for later in &mut self.holds {
             shift(&mut later.from);
             for (bytes, _) in later.promises.iter_mut().filter(|_| later.needs.verdict > Some(number)) {
@@ -188,7 +206,7 @@ impl Outbox {
 
     /// Whether output may have to wait for a write or for other nodes.
     pub(crate) fn has_waits(&self) -> bool {
-        !self.holds.is_empty()
+        !self.holds.is_empty() || self.unjudged.is_some()
     }
 
     /// Ends the waits that a commit point meets.
@@ -201,8 +219,11 @@ impl Outbox {
     /// Returns the output that may be sent, as of the last [`Outbox::release`].
     pub(crate) fn released(&self) -> &[u8] {
         let pending = self.stream.pending();
-        let Some(first) = self.holds.front() else { return pending };
-        &pending[..usize::try_from(first.from - self.left).unwrap_or(usize::MAX).min(pending.len())]
+        if !self.has_waits() {
+            return pending;
+        }
+        let end = self.holds.front().map_or(u64::MAX, |it| it.from).min(self.unjudged.unwrap_or(u64::MAX));
+        &pending[..usize::try_from(end - self.left).unwrap_or(usize::MAX).min(pending.len())]
     }
 
     /// Notes that some bytes have been sent.
@@ -319,6 +340,7 @@ mod tests {
         }
 
         fn ready(&mut self, written: u64) -> &[u8] {
+            self.take_unjudged();
             let mut log = Log::default();
             log.written = written;
             self.release(&CommitPoint::new(&log, false));

@@ -184,6 +184,11 @@ impl Propagation {
         !self.writes.is_empty()
     }
 
+    /// Like [`Self::has_writes`], for requests that change data.
+    pub(super) fn has_changes(&self) -> bool {
+        self.writes.has_change
+    }
+
     /// Puts a SELECT before the next request, because a new reader does not know the selected
     /// database.
     pub fn select_again(&mut self) {

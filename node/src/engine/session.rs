@@ -348,6 +348,11 @@ impl Session {
         self.outbox.wake.notify_one();
     }
 
+    /// Whether it is another server that replicates or sends an import. Its output shows no data to a client.
+    pub(crate) fn is_peer(&self) -> bool {
+        self.repeats || self.replica.is_some() || self.inflow.is_some()
+    }
+
     /// Returns what CLIENT GETREDIR answers.
     pub(crate) fn redirect_id(&self) -> i64 {
         self.tracker.as_ref().map_or(-1, |tracker| tracker.redirect_id())

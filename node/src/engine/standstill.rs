@@ -31,7 +31,7 @@ impl Control {
         self.standstill = Standstill { deadline: None, is_new: true, holds_writes: true };
         for client in self.clients.places() {
             let session = &mut self.clients[client];
-            if !session.repeats && session.replica.is_none() && session.inflow.is_none() {
+            if !session.is_peer() {
                 session.outbox.doubt_writes();
             }
         }

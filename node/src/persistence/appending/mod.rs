@@ -258,6 +258,12 @@ impl Aof {
         matches!(self.state, State::On | State::Beginning)
     }
 
+    /// Whether `appendfsync` is `always`.
+    #[inline]
+    pub(crate) fn syncs_always(&self) -> bool {
+        self.fsync == Fsync::Always
+    }
+
     /// Whether writes are gathered. Before the first rewrite has begun no file needs them.
     pub(crate) fn gathers(&self) -> bool {
         match self.state {
@@ -305,6 +311,7 @@ impl Aof {
         log.written = self.kept;
         log.synced = if target.is_some_and(|it| it.synced >= it.len) { self.kept } else { self.synced_group };
         log.before_dump = self.before_dump;
+        log.is_failing = self.failure.is_some() || self.fsync_failure.is_some();
         log
     }
 
