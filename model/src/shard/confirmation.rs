@@ -22,6 +22,7 @@ use crate::protocol::command::{Command, SetSlot};
 use crate::protocol::step::mutation;
 use crate::rules::Rules;
 use crate::state::NodeState;
+use crate::types::id::NodeId;
 
 /// A reply that relies on a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -263,7 +264,7 @@ impl Replica {
         Self { listing, acknowledged }
     }
 
-    /// Matches the replicas in a master's table with its streams, by their addresses.
+    /// Matches the replicas in a master's table with its streams: by their names, or else by their addresses.
     pub fn all(listed: &[ListedReplica], streams: &[Stream]) -> Vec<Self> {
         let of_table = listed.iter().map(|entry| {
             let own = streams.iter().filter(|stream| stream.is_of(entry));
@@ -292,6 +293,7 @@ fn count(replicas: &[Replica]) -> (usize, usize) {
 /// A replica in the table of nodes of its master.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListedReplica {
+    id: NodeId,
     ip: Box<str>,
     port: u16,
     /// Its second port, or 0. A replica names the port with or without TLS, as it replicates.
@@ -304,6 +306,7 @@ impl NodeState {
     pub fn listed_replicas(&self) -> Vec<ListedReplica> {
         let mine = self.peers().iter().filter(|peer| peer.master == Some(self.me()));
         mine.map(|p| ListedReplica {
+            id: p.id,
             ip: p.address.ip.clone(),
             port: p.address.port,
             pport: p.address.pport,
@@ -316,6 +319,7 @@ impl NodeState {
 /// A connection that takes the replication stream of a master, or that [has taken it](Self::is_remembered).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stream {
+    node: Option<NodeId>,
     ip: String,
     port: u16,
     acknowledged: Acknowledged,
@@ -325,7 +329,15 @@ impl Stream {
     /// Describes a connection by the address that it has announced, and by whether it has
     /// acknowledged the step in question.
     pub fn new(ip: String, port: u16, is_informed: bool) -> Self {
-        Self { ip, port, acknowledged: if is_informed { Acknowledged::Yes } else { Acknowledged::NotYet } }
+        let acknowledged = if is_informed { Acknowledged::Yes } else { Acknowledged::NotYet };
+        Self { node: None, ip, port, acknowledged }
+    }
+
+    /// Adds the name that the server has given, if any. Its address does not count then.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_node(self, node: Option<NodeId>) -> Self {
+        Self { node, ..self }
     }
 
     /// Whether a master still counts this stream, which ended `gone_ms` ago. Its replica can be elected
@@ -339,6 +351,24 @@ impl Stream {
     }
 
     fn is_of(&self, entry: &ListedReplica) -> bool {
-        *entry.ip == self.ip && (entry.port == self.port || (entry.pport != 0 && entry.pport == self.port))
+        let has_port = entry.port == self.port || (entry.pport != 0 && entry.pport == self.port);
+        self.node.map_or(*entry.ip == self.ip && has_port, |id| id == entry.id)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_counts_before_an_address() {
+        let id = NodeId::from_seed;
+        let listed =
+            [ListedReplica { id: id(1), ip: "10.0.0.1".into(), port: 7000, pport: 0, is_fail: false }];
+        let of = |ip: &str, node| {
+            Replica::all(&listed, &[Stream::new(ip.into(), 7000, true).of_node(node)])[0].acknowledged
+        };
+        assert_eq!([of("10.0.0.1", None), of("10.9.9.9", Some(id(1)))], [Acknowledged::Yes; 2]);
+        assert_eq!([of("10.9.9.9", None), of("10.0.0.1", Some(id(2)))], [Acknowledged::NoStream; 2]);
     }
 }

@@ -2,7 +2,7 @@
 //! [`confirmation`] decides over them. Here are only the offsets, the clock and the texts of the errors.
 
 use slotproof_model::shard::confirmation::{self, Phase, Replica, Stream, Subject, Verdict, Wait};
-use slotproof_model::{Config, Rules};
+use slotproof_model::{Config, NodeId, Rules};
 
 use crate::config::key;
 use crate::engine::{Blocked, Call, Control, Place, ReplyMode, Server, Waiting};
@@ -32,7 +32,7 @@ pub(super) struct Answers {
     after_imports: Vec<Place>,
     /// The replicas that have connected, and that the bus has not named yet. Each has the last time at
     /// which it was connected, as Unix time in milliseconds.
-    newcomers: Vec<((String, u16), i64)>,
+    newcomers: Vec<((String, u16), Option<NodeId>, i64)>,
 }
 
 /// The output of one turn of a client, which waits.
@@ -79,10 +79,14 @@ impl Control {
         let streams = acknowledging.map(|(session, replica)| {
             let (ip, port) = session.replica_address();
             // The offset 0 is that of a replica which has acknowledged nothing.
-            Stream::new(ip, port, replica.progress().has(offset.max(1)))
+            Stream::new(ip, port, replica.progress().has(offset.max(1))).of_node(session.node)
         });
         let newcomers = self.replication.answers.newcomers.iter();
-        streams.chain(newcomers.map(|((ip, port), _)| Stream::new(ip.clone(), *port, false))).collect()
+        streams
+            .chain(
+                newcomers.map(|((ip, port), node, _)| Stream::new(ip.clone(), *port, false).of_node(*node)),
+            )
+            .collect()
     }
 }
 
@@ -128,17 +132,17 @@ impl Server<'_> {
     /// elected.
     pub(super) fn note_newcomer(&mut self, client: Place) {
         let session = &self.control.clients[client];
-        let address = session.replica_address();
+        let (address, node) = (session.replica_address(), session.node);
         // A node announces its port. Other clients that take the stream can't be elected.
         if !self.control.cluster_enabled() || address.1 == 0 || session.handshake.rdb_only {
             return;
         }
         let newcomers = &mut self.control.replication.answers.newcomers;
-        newcomers.retain(|(other, _)| *other != address);
+        newcomers.retain(|(other, ..)| *other != address);
         if newcomers.len() == MAX_NEWCOMERS {
             newcomers.remove(0);
         }
-        newcomers.push((address, self.data.now_ms));
+        newcomers.push((address, node, self.data.now_ms));
     }
 
     /// Forgets the newcomers that the bus has named, or that have been gone for the node timeout.
@@ -148,11 +152,11 @@ impl Server<'_> {
         let Some(listed) = cluster.map(|cluster| cluster.listed_replicas()) else { return };
         let connected: Vec<_> = control.replicas().map(|(session, _)| session.replica_address()).collect();
         let node_timeout = control.config.int(key::CLUSTER_NODE_TIMEOUT);
-        control.replication.answers.newcomers.retain_mut(|(address, seen_ms)| {
+        control.replication.answers.newcomers.retain_mut(|(address, node, seen_ms)| {
             if connected.contains(address) {
                 *seen_ms = now;
             }
-            Stream::new(address.0.clone(), address.1, false).is_remembered(
+            Stream::new(address.0.clone(), address.1, false).of_node(*node).is_remembered(
                 &listed,
                 now - *seen_ms,
                 node_timeout,
