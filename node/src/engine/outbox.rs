@@ -391,6 +391,7 @@ mod tests {
     fn errors_replace_only_the_promises_of_a_failed_wait() {
         let mut outbox = Outbox::default();
         outbox.send(b"sent a+b+c");
+        outbox.ready(0);
         outbox.advance(5);
         outbox.note_promise(1..2, "-ONE");
         outbox.note_promise(3..4, "-TWO");
