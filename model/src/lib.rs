@@ -161,6 +161,8 @@ pub mod shard;
 mod state;
 mod text;
 mod types;
+#[doc(hidden)]
+pub mod views;
 pub mod wire;
 
 pub use config::{Config, EndpointType, Keyspace, NoKeys};

@@ -41,6 +41,10 @@ pub struct RouteTable {
     /// My slots among those. Most requests need only this set, which is a sixteenth of `owners`.
     served: SlotSet,
     state_ok: bool,
+    /// Why a linearizable shard has stopped, and whether I am its master.
+    stop: Option<(Box<str>, bool)>,
+    /// Whether I am a replica that may lack acknowledged writes of a linearizable shard.
+    is_outside_view: bool,
     allow_reads_when_down: bool,
     allow_pubsubshard_when_down: bool,
     migrating_tryagain: bool,
@@ -111,7 +115,8 @@ impl NodeState {
         let me = self.myself();
         let position = |id: &NodeId| self.index(id).map(|i| i as u16);
         let my_master = me.master.filter(|_| me.is_replica()).and_then(|m| position(&m));
-        let owner_serves = self.state_ok && my_master.is_none();
+        let stop = self.stop_for_clients().map(|(why, is_mine)| (why.to_string().into(), is_mine));
+        let owner_serves = self.state_ok && my_master.is_none() && !matches!(stop, Some((_, true)));
         let closed = me.slots.words().iter().zip(open.words()).map(|(mine, open)| mine & !open);
         let served = SlotSet::from_words(closed.map(|word| if owner_serves { word } else { 0 }).collect());
         let table = RouteTable {
@@ -131,6 +136,8 @@ impl NodeState {
             owner_serves,
             served,
             state_ok: self.state_ok,
+            stop,
+            is_outside_view: self.is_outside_view(),
             allow_reads_when_down: config.allow_reads_when_down,
             allow_pubsubshard_when_down: config.allow_pubsubshard_when_down,
             migrating_tryagain: config.rules.migrating_tryagain,
@@ -211,6 +218,7 @@ impl RouteTable {
     ) -> Route {
         let mine = owner == self.me;
         let open = self.open.contains(slot);
+        let kind = RequestKind { readonly: kind.readonly && !self.is_outside_view, ..kind };
         // A replica has the keys of its master, and lacks those that have left it.
         let reads = kind.readonly && !kind.write && self.my_master == Some(owner);
         let migrating = if open && (mine || reads) { self.migrating.get(&slot) } else { None };
@@ -230,6 +238,9 @@ impl RouteTable {
             }
             multi |= key != first;
             tally(&key);
+        }
+        if mine && self.own_stop().is_some() {
+            return Route::Down;
         }
         if !self.state_ok {
             if kind.shard_pubsub {
@@ -319,6 +330,12 @@ impl RouteTable {
         self.nodes.binary_search_by(|n| n.id.cmp(id)).ok().map(|i| &self.nodes[i])
     }
 
+    /// Returns why this master of a linearizable shard serves no request for data.
+    #[doc(hidden)]
+    pub fn own_stop(&self) -> Option<&str> {
+        self.stop.as_ref().filter(|(_, is_mine)| *is_mine).map(|(why, _)| &**why)
+    }
+
     /// Whether the node saw the cluster as ok.
     pub fn state_ok(&self) -> bool {
         self.state_ok
@@ -340,7 +357,10 @@ impl RouteTable {
             Route::TryAgain => Some("TRYAGAIN Multiple keys request during rehashing of slot".into()),
             Route::CrossSlot => Some("CROSSSLOT Keys in request don't hash to the same slot".into()),
             Route::SlotNotServed => Some("CLUSTERDOWN Hash slot not served".into()),
-            Route::Down => Some("CLUSTERDOWN The cluster is down".into()),
+            Route::Down => Some(format!(
+                "CLUSTERDOWN {}",
+                self.stop.as_ref().map_or("The cluster is down", |(why, _)| why)
+            )),
             Route::DownForWrites => {
                 Some("CLUSTERDOWN The cluster is down and only accepts read commands".into())
             }

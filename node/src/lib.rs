@@ -52,5 +52,14 @@ pub fn run_with_rule(args: &[String], rule: impl slotproof_model::OwnRule) -> st
     run::run_with(args, Box::new(|shared| cluster::start(shared, Box::new(|_| ()), follow)))
 }
 
+/// Runs a node whose core `prepare` has changed before its first input. The tests seed faults with it.
+#[doc(hidden)]
+pub fn run_prepared(
+    args: &[String],
+    prepare: impl FnOnce(&mut slotproof_model::NodeState) + 'static,
+) -> std::process::ExitCode {
+    run::run_with(args, Box::new(|shared| cluster::start(shared, Box::new(|_| ()), prepare)))
+}
+
 /// The version of Valkey whose data and libraries a node takes.
 const VALKEY_VERSION: &str = "9.0.0";

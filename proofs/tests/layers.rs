@@ -32,7 +32,7 @@ const LAYERS: &[Layers] = &[
         package: "model",
         folder: "",
         order: "clone_in_place < compact < types < mutation < rules < config < message < note < wire < input < effect < pace \
-                < state < text < route < protocol < paxos < migration < shard < migrate < recipe < check",
+                < state < text < route < protocol < paxos < migration < shard < views < migrate < recipe < check",
         // An input holds a command or a report, which stand beside their rules. Seeded faults name the
         // effects that they drop. The state holds the jobs of migrations, and a rule of another crate gets
         // their inputs.
@@ -42,6 +42,9 @@ const LAYERS: &[Layers] = &[
             "state/own_rule.rs -> migration",
             "protocol/own_rule.rs -> migration",
             "protocol/own_rule/jobs.rs -> migration",
+            "state/fields.rs -> views",
+            "migration/vocabulary.rs -> views",
+            "migration/words.rs -> views",
             "input.rs -> protocol",
             "mutation.rs -> effect",
             "mutation.rs -> input",
@@ -76,14 +79,14 @@ const LAYERS: &[Layers] = &[
         package: "node",
         folder: "engine",
         order: "databases < clients outbox session tracking call command < names needs < evict < reclaim sweep < limits < long_values propagate moves \
-                < slot_loads slowlog standstill < commit < monitor < pubsub < access blocked dispatch transaction imports < repeat < shutdown < scripts",
+                < slot_loads slowlog standstill < commit gate < monitor < pubsub < access blocked dispatch transaction imports < repeat < shutdown < scripts",
         // A session holds what its client waits for, and its open transaction.
         exceptions: &["engine/session.rs -> blocked", "engine/session.rs -> transaction"],
     },
     Layers {
         package: "node",
         folder: "cluster",
-        order: "settings < offline recorded < files < admission < bus handover < step < migration < show < hook",
+        order: "settings < offline recorded < files < admission < bus handover views < step < migration < show < hook",
         exceptions: &[],
     },
     Layers {

@@ -53,6 +53,7 @@ impl NodeState {
             if *target == self.me {
                 return Err("Target node can not be this node.".into());
             }
+            self.views_allow_job(*target)?;
             jobs.push(Job::new(name, Role::Source, Some(*target), slots, Stage::Connecting));
         }
         self.jobs.named =
@@ -140,6 +141,7 @@ impl NodeState {
             self.is_new_import(name, &slots)?;
         } else {
             let owner = self.owner_of_ranges(&slots)?;
+            self.views_allow_job(source)?;
             self.is_new_import(name, &slots)?;
             if self.is_handing_over(&slots) {
                 return Err("A hand-over of these slots is being decided".into());

@@ -110,7 +110,7 @@ impl NodeState {
     }
 
     /// Returns these slots as a set of this cluster's size, so that equal sets are equal bit for bit.
-    pub(super) fn own_sized(&self, slots: &SlotSet) -> Result<SlotSet, Refusal> {
+    pub(crate) fn own_sized(&self, slots: &SlotSet) -> Result<SlotSet, Refusal> {
         let mut sized = SlotSet::new(self.slot_count());
         for slot in slots.iter() {
             if slot.index() >= self.owners.len() {

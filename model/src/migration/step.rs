@@ -31,7 +31,7 @@ impl NodeState {
     /// Takes one input like [`Self::job_step`], and saves its result like [`Self::step_and_save`].
     ///
     /// If `save` fails, the step is taken back, as if its input had been lost. A command is answered with
-    /// the error, and the job of the input fails if it still may. Only what my master has settled is kept.
+    /// the error, and the job of the input fails if it still may. Only what my master has settled or told of its view is kept.
     pub fn job_step_and_save(
         &mut self,
         config: &Config,
@@ -44,7 +44,9 @@ impl NodeState {
         self.job_step(config, input.clone(), keys, out);
         let Some(&Effect::Persist { fsync }) = out.0.get(start) else { return };
         let Err(why) = save(self, fsync) else { return };
-        if let JobInput::FromMaster(Notice::Settled { .. }) | JobInput::Loaded(_) = input {
+        if let JobInput::FromMaster(Notice::Settled { .. } | Notice::View { .. }) | JobInput::Loaded(_) =
+            input
+        {
             return self.keep_unsaved(start, out);
         }
         *self = before;
@@ -194,7 +196,10 @@ impl NodeState {
                         Notice::Importing { job, slots } if cx.config.rules.exports_slots => {
                             self.load_import(job, &slots)
                         }
-                        Notice::Handover(_) | Notice::Settled { .. } | Notice::Copied(_) => {}
+                        Notice::Handover(_)
+                        | Notice::Settled { .. }
+                        | Notice::Copied(_)
+                        | Notice::View { .. } => {}
                         notice => self.notice(notice, cx),
                     }
                 }
@@ -205,6 +210,7 @@ impl NodeState {
             JobInput::Repeat => self.recorded_jobs().into_iter().for_each(|job| self.send_requests(job)),
             JobInput::Tidy => self.recorded_jobs().into_iter().for_each(|job| self.tidy(job, cx)),
             JobInput::TidyUp(job) => self.tidy(job, cx),
+            JobInput::View(input) => self.view_input(input, cx),
             JobInput::Flushed => {
                 // The keys are gone already, so a trim has nothing to do.
                 self.cancel_task("FLUSHALL");
@@ -266,7 +272,8 @@ impl NodeState {
                 self.handover_event(job, handover::Event::Received(Message::SnapshotEof), cx)
             }
             Notice::Settled { job, outcome } => self.master_settled(job, outcome, cx),
-            Notice::Importing { .. } | Notice::Task(_) | Notice::Handover(_) => {}
+            Notice::View { view, slots } if rules.hands_over => self.read_view(*view, &slots, cx),
+            Notice::Importing { .. } | Notice::Task(_) | Notice::Handover(_) | Notice::View { .. } => {}
         }
     }
 

@@ -76,6 +76,9 @@ pub enum JobInput {
     /// it any more. So the node is a master, or has caught up with its master since its start. And its data
     /// files have all that it had then, and at the last change of the record and of its role.
     TidyUp(JobName),
+    /// Something has happened to the views of linearizable shards.
+    #[doc(hidden)]
+    View(crate::views::Input),
 }
 
 /// A command of an operator.
@@ -221,6 +224,9 @@ pub enum Notice {
     },
     /// COPIED: the whole snapshot of this hand-over stands before this notice.
     Copied(JobName),
+    /// VIEW: the view of a linearizable shard, and the slots of its master's copy.
+    #[doc(hidden)]
+    View { view: Box<crate::views::View>, slots: SlotSet },
 }
 
 impl Notice {
@@ -361,4 +367,7 @@ pub enum JobEffect {
         /// The server's text for the reason. It is empty if there is none.
         message: Box<str>,
     },
+    /// Something for the views of linearizable shards.
+    #[doc(hidden)]
+    View(crate::views::Effect),
 }

@@ -6,6 +6,7 @@ use super::vocabulary::{Export, JobCommand, Message, Notice};
 use crate::protocol::command::{CommandError, integer, parse_slot};
 use crate::types::id::{Epoch, NodeId};
 use crate::types::slot::{SLOTS, Slot, SlotSet};
+use crate::views;
 
 /// The messages that are one word.
 const BARE: [(&str, Message); 8] = [
@@ -119,6 +120,10 @@ impl Notice {
             [name, terms] if is(name, "terms") => {
                 Ok(Some(Self::Handover(Box::new(read(terms, Terms::parse)?))))
             }
+            [name, view, slots] if is(name, "view") => {
+                let (view, slots) = (read(view, views::View::parse)?, read(slots, views::parse_slots)?);
+                Ok(Some(Self::View { view: Box::new(view), slots }))
+            }
             [name, job] if is(name, "copied") => {
                 Ok(Some(Self::Copied(JobName::parse(job).ok_or_else(syntax)?)))
             }
@@ -147,6 +152,7 @@ impl Notice {
             Self::Handover(terms) => Some(split(&format!("TERMS {terms}"))),
             Self::Settled { job, outcome } => Some(split(&format!("SETTLED {job} {outcome}"))),
             Self::Copied(job) => Some(split(&format!("COPIED {job}"))),
+            Self::View { view, slots } => Some(split(&format!("VIEW {view} {}", views::slots_text(slots)))),
             Self::Task(_) => None,
         }
     }

@@ -161,7 +161,8 @@ impl NodeState {
         let me = self.myself();
         let master = self.peer(&me.master.filter(|_| me.is_replica())?)?;
         let may = self.may_be_candidate(cx.config) && master.is_fail();
-        let is_replaceable = self.is_replaceable(master, &cx.config.rules);
+        let is_replaceable =
+            self.is_replaceable(master, &cx.config.rules) && self.views_allow_election(master);
         ((may || self.manual == ManualFailover::Ready) && is_replaceable).then_some(master.id)
     }
 
@@ -174,7 +175,9 @@ impl NodeState {
     pub(crate) fn is_held_back(&self, config: &crate::Config) -> bool {
         let has_failed =
             |id: NodeId| self.peer(&id).is_some_and(|p| p.is_fail() && self.is_replaceable(p, &config.rules));
-        !self.may_be_candidate(config) && self.myself().master.is_some_and(has_failed)
+        !self.may_be_candidate(config)
+            && self.shard_view().is_none()
+            && self.myself().master.is_some_and(has_failed)
     }
 
     /// Returns how many replicas ask for votes before this one. These are the replicas of the same
@@ -306,7 +309,10 @@ impl NodeState {
     /// - **Seeded faults**: `VotesWithoutFail` (S34)
     pub(crate) fn vote_asked(&mut self, candidate: &NodeId, header: &Header, cx: &mut StepContext<'_>) {
         let is_starting = self.startup_hold && !self.state_ok;
-        if !self.myself().is_voting() || is_starting && !cx.config.rules.starting_masters_vote {
+        if !self.myself().is_voting()
+            || is_starting && !cx.config.rules.starting_masters_vote
+            || self.view_refuses_vote(header)
+        {
             return;
         }
         if self.doubts_slotless_claim(candidate, header, &cx.config.rules) {

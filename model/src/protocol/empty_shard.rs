@@ -66,7 +66,11 @@ impl NodeState {
     fn empty_chain(&self, cx: &StepContext<'_>) -> Option<Vec<&Peer>> {
         let master_of = |p: &Peer| self.peer(&p.master.filter(|_| p.is_replica())?);
         let mut chain = vec![master_of(self.myself()).filter(|master| master.is_replica())?];
-        if cx.keys.total_keys() > 0 || self.owners.contains(&NO_OWNER) || !self.not_claiming.is_empty() {
+        if self.shard_view().is_some()
+            || cx.keys.total_keys() > 0
+            || self.owners.contains(&NO_OWNER)
+            || !self.not_claiming.is_empty()
+        {
             return None;
         }
         while let Some(next) = chain.last().and_then(|last| master_of(last))

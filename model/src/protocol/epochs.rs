@@ -90,7 +90,7 @@ impl NodeState {
 
     /// Raises the current epoch, and makes it my config epoch. Returns `false` if there is no
     /// greater epoch, or if a hand-over needs my epoch to stay.
-    fn take_next_epoch(&mut self) -> bool {
+    pub(crate) fn take_next_epoch(&mut self) -> bool {
         if self.keeps_epoch() {
             return false;
         }

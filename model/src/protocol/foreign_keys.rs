@@ -21,7 +21,11 @@ impl NodeState {
         let me = self.my_index();
         for slot in (0..self.slot_count()).map(Slot::new) {
             let owner = self.owner_index(slot);
-            if owner == Some(me) || self.importing.contains_key(&slot) || cx.keys.keys_in_slot(slot) == 0 {
+            if owner == Some(me)
+                || self.importing.contains_key(&slot)
+                || cx.keys.keys_in_slot(slot) == 0
+                || !self.views_allow_taking(slot)
+            {
                 continue;
             }
             match owner {

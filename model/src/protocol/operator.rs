@@ -19,6 +19,9 @@ impl NodeState {
         if let Err(text) = self.handovers_allow(&command) {
             return Reply::Error(text);
         }
+        if let Some(done) = self.command_in_view(&command, cx) {
+            return done.map_or_else(Reply::Error, |()| Reply::Ok);
+        }
         let done = match command {
             Command::Meet { ip, port, cport } => self.meet(&ip, port, cport, dice, cx),
             Command::AddSlots(list) => self.add_or_del_slots(&list, true, cx),
@@ -126,6 +129,7 @@ impl NodeState {
                 self.del_slot(slot, cx);
             }
         }
+        self.copy_takes_own_slots();
         self.save_update();
         self.own_slots_changed(cx);
         Ok(())
@@ -143,6 +147,7 @@ impl NodeState {
         for slot in self.myself().slots.iter().collect::<Vec<_>>() {
             self.del_slot(slot, cx);
         }
+        self.copy_takes_own_slots();
         self.save_update();
         self.own_slots_changed(cx);
         Ok(())

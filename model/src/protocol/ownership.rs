@@ -68,6 +68,7 @@ impl NodeState {
             }
             if rules.importing_ignores_claims && self.importing.contains_key(&slot)
                 || self.is_handed_over(slot, &sender, epoch)
+                || self.defends(slot, epoch)
             {
                 continue;
             }
@@ -308,6 +309,9 @@ impl NodeState {
         if !self.is_news(&self.peers[i], epoch, &cx.config.rules) || mutation!(cx.config, IgnoreUpdates) {
             return;
         }
+        if *node == self.me && !self.is_master() && self.shard_view().is_some() {
+            return;
+        }
         if self.peers[i].is_replica() {
             let followed = self.peers[i].master;
             self.set_node_as_master(i);
@@ -405,7 +409,7 @@ impl NodeState {
     }
 
     /// Makes this node, which has no slots, a replica of another node. Its open slots stay open.
-    fn follow(&mut self, master: NodeId, cx: &mut StepContext<'_>) {
+    pub(crate) fn follow(&mut self, master: NodeId, cx: &mut StepContext<'_>) {
         if self.is_master() {
             let me = self.myself_mut();
             me.flags = me.flags.without(Flags::MASTER.with(Flags::MIGRATE_TO)).with(Flags::REPLICA);

@@ -266,6 +266,9 @@ impl NodeState {
             self.learn_hostname(&id, beat.hostname);
             self.read_extensions(&id, &beat.extensions, cx);
         }
+        if let (Heartbeat::Pong, Some(id)) = (beat.kind, sender) {
+            self.view_hears_pong(id);
+        }
         if sender.is_none() && beat.header.sender == self.me {
             self.own_heartbeat(beat.header, cx);
         }

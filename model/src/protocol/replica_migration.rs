@@ -33,7 +33,9 @@ impl NodeState {
     pub(crate) fn adopt_orphan(&mut self, cx: &mut StepContext<'_>) {
         if let Some(orphan) = self.orphan.take() {
             cx.out.push(Effect::Log(Note::Migrates(orphan)));
-            self.set_master(orphan, cx);
+            if !self.resigns_for(orphan) {
+                self.set_master(orphan, cx);
+            }
         }
     }
 
@@ -54,7 +56,8 @@ impl NodeState {
             true => self.replicas_of(&mine).find(|p| p.id != self.me)?.id,
             false => orphan,
         };
-        (working as u64 > cx.config.migration_barrier && self.may_follow(to)).then_some(to)
+        let may_leave = self.records_allow_following(to) && self.view_allows_migration(cx.config);
+        (working as u64 > cx.config.migration_barrier && may_leave).then_some(to)
     }
 
     /// Returns a master without replicas, if it is my turn to move. Of all replicas of the masters

@@ -82,7 +82,10 @@ impl NodeState {
                 self.outdated = outdated;
                 self.stands_without_data &= outdated;
             }
-            Input::ReplicaJoined => self.own_slots_changed(&mut cx),
+            Input::ReplicaJoined => {
+                self.own_slots_changed(&mut cx);
+                self.view_has_new_reader();
+            }
             Input::MasterSlots(told) if self.scratch.is_from_master => self.open_slots_of_full_sync(&told),
             Input::MasterSlots(told) => self.told_by_master(&told, &mut cx),
             Input::Publish { sharded: false, channel, message } => self.publish(&channel, &message, &mut cx),
@@ -120,6 +123,7 @@ impl NodeState {
     /// - **Source**: `clusterBeforeSleep` (7.0:4246)
     /// - **Worlds**: `migration-power`, `hardened-power`
     pub(crate) fn before_sleep(&mut self, start: usize, cx: &mut StepContext<'_>) {
+        self.follow_view(cx);
         self.go_on_with_manual_failover(cx);
         self.go_on_with_election(cx);
         self.apply_handovers(cx);

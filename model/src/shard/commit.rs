@@ -10,6 +10,10 @@ pub struct Requirement {
     pub written: u64,
     /// The group with the last write that it may show ([`Log::holds_reads`]).
     pub seen: u64,
+    /// The mark that has to pass the [gate](crate::views::Gate) of a linearizable shard.
+    pub mark: u64,
+    /// Whether that mark needs as many members as `min-replicas-to-write` asks for.
+    pub is_write: bool,
     /// Whether it acknowledges a write of a master that has stood still ([`super::Waking`]).
     pub is_doubted: bool,
     /// The number under which it awaits a [verdict](super::confirmation::decide). The shell removes it.
@@ -21,6 +25,8 @@ impl Requirement {
     pub fn covers(&self, other: &Self) -> bool {
         self.written >= other.written
             && self.seen >= other.seen
+            && self.mark >= other.mark
+            && self.is_write >= other.is_write
             && self.is_doubted >= other.is_doubted
             && other.verdict.is_none()
     }
@@ -31,15 +37,17 @@ impl Requirement {
 pub struct CommitPoint {
     written: u64,
     seen: u64,
+    /// The last mark that has passed, and the last one whose writes may be acknowledged.
+    marks: (u64, u64),
     doubts: bool,
 }
 
 impl CommitPoint {
-    /// `doubts` is [`super::WakingVerdict::holds_writes`].
+    /// `marks` is [`Gate::passed`](crate::views::Gate::passed), and `doubts` is [`super::WakingVerdict::holds_writes`].
     #[inline]
-    pub fn new(log: &Log, doubts: bool) -> Self {
+    pub fn new(log: &Log, marks: (u64, u64), doubts: bool) -> Self {
         let seen = if log.holds_reads() { log.written } else { u64::MAX };
-        Self { written: log.acknowledged(), seen, doubts }
+        Self { written: log.acknowledged(), seen, marks, doubts }
     }
 
     /// Whether output with this requirement may leave.
@@ -47,6 +55,7 @@ impl CommitPoint {
     pub fn meets(&self, needs: &Requirement) -> bool {
         needs.written <= self.written
             && needs.seen <= self.seen
+            && needs.mark <= if needs.is_write { self.marks.1 } else { self.marks.0 }
             && !(needs.is_doubted && self.doubts)
             && needs.verdict.is_none()
     }
@@ -93,7 +102,12 @@ impl LeastReplicas {
     /// Counts the good replicas, or returns `None` if writes need none. Each has the seconds since it was heard.
     pub fn good(self, replicas: impl Iterator<Item = (Progress, i64)>) -> Option<i64> {
         let good = replicas.filter(|(progress, silent_s)| progress.is_online && *silent_s <= self.max_lag_s);
-        (self.count > 0 && self.max_lag_s > 0).then(|| good.count() as i64)
+        self.is_required().then(|| good.count() as i64)
+    }
+
+    /// Whether writes need any replica.
+    pub fn is_required(self) -> bool {
+        self.count > 0 && self.max_lag_s > 0
     }
 
     /// Whether a master refuses writes, with this result of [`Self::good`].

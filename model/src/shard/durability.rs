@@ -105,7 +105,7 @@ impl Copies {
 }
 
 /// How much of the stream of one connection with a master is durable at a replica.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct DurableOffset {
     /// Groups, each with an offset that is durable with it.
     pending: VecDeque<(u64, i64)>,
@@ -116,7 +116,12 @@ impl DurableOffset {
     /// Notes that the writes up to an offset are in the groups up to `last`. Returns whether the durable
     /// offset has changed.
     pub fn advance(&mut self, log: &Log, last: u64, offset: i64) -> bool {
-        let (before, durable) = (self.reached, log.durable());
+        self.advance_to(log.durable(), last, offset)
+    }
+
+    /// Like [`Self::advance`], with the last group that counts.
+    pub(crate) fn advance_to(&mut self, durable: Option<u64>, last: u64, offset: i64) -> bool {
+        let before = self.reached;
         if self.pending.back().is_some_and(|(group, _)| *group == last) {
             self.pending.pop_back();
         } else if self.pending.len() == MAX_PENDING {

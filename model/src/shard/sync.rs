@@ -199,7 +199,8 @@ impl NodeState {
     /// - **Worlds**: `shard-forced-during-sync`
     /// - **Seeded faults**: `LoadsDuringFailover` (S18)
     pub fn may_load_dump(&self, config: &Config) -> bool {
-        self.manual_failover() != ManualFailover::Ready || mutation!(config, LoadsDuringFailover)
+        (self.manual_failover() != ManualFailover::Ready || mutation!(config, LoadsDuringFailover))
+            && self.view_allows_dump()
     }
 
     /// Whether this replica is in a manual failover that waits for a connection to its master

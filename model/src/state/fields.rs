@@ -97,6 +97,8 @@ node_state! {
         replaced_by: Option<NodeId>, since 19;
         /// The slots that I was migrating when I was replaced, until my new master reports its slots.
         left_open: BTreeSet<Slot>, since 21;
+        /// The views of linearizable shards. Worlds with one have no exchangeable nodes.
+        views: Option<Box<crate::views::Views>>, since 21 => kept;
     }
 
     // Traces and digests leave these out. They have their default values in a new node.

@@ -58,13 +58,26 @@ pub fn render_for(saved: &Saved, stamps: &impl Stamps, handovers: Option<&str>, 
 /// Returns each value of the variable `handovers` in a file that [`parse`] accepts, for
 /// [`NodeState::load_handovers`](crate::NodeState::load_handovers).
 pub fn handovers(text: &[u8]) -> Vec<String> {
+    variable(text, b"handovers")
+}
+
+/// Returns the value for [`NodeState::load_views`](crate::NodeState::load_views), if the file has one.
+#[doc(hidden)]
+pub fn views(text: &[u8]) -> Option<String> {
+    let of_own_line = text.split(|&b| b == b'\n').find_map(|line| line.strip_prefix(b"views "));
+    of_own_line
+        .map(|value| String::from_utf8_lossy(value).trim_end().to_owned())
+        .or_else(|| variable(text, b"views").pop())
+}
+
+fn variable(text: &[u8], wanted: &[u8]) -> Vec<String> {
     let mut values = Vec::new();
     for words in text.split(|&b| b == b'\n').filter_map(split_words) {
         let Some((_, vars)) = words.split_first().filter(|(first, _)| first.eq_ignore_ascii_case(b"vars"))
         else {
             continue;
         };
-        let named = vars.as_chunks().0.iter().filter(|[name, _]| name.eq_ignore_ascii_case(b"handovers"));
+        let named = vars.as_chunks().0.iter().filter(|[name, _]| name.eq_ignore_ascii_case(wanted));
         values.extend(named.map(|[_, value]| String::from_utf8_lossy(value).into_owned()));
     }
     values
@@ -212,6 +225,7 @@ impl Loader {
         match words.split_first() {
             None => Ok(()),
             Some((first, rest)) if first.eq_ignore_ascii_case(b"vars") => self.vars(rest),
+            Some((first, [_])) if first == b"views" => Ok(()),
             Some(_) => self.node(&words),
         }
     }

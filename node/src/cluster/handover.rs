@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use slotproof_model::migration::{Call, Handover, JobInput, JobName, Outcome};
-use slotproof_model::{Link, Message, NodeId, Peer, To, wire};
+use slotproof_model::{Body, Link, Message, NodeId, Peer, To, views, wire};
 
 use super::bus::clocks::Millis;
 use super::{Cluster, roll};
@@ -50,13 +50,22 @@ struct Undecided {
 pub(super) fn is_call(frame: &[u8]) -> bool {
     let is_module =
         wire::packet_type(frame).and_then(|it| wire::TYPE_NAMES.get(usize::from(it))) == Some(&"module");
-    is_module && wire::decode(frame).is_ok_and(|message| Call::from_body(&message.body).is_some())
+    is_module && wire::decode(frame).is_ok_and(|message| call_in(&message).is_some())
+}
+
+/// Returns the input for a call about a hand-over or a view, or `None` for any other message.
+pub(super) fn call_in(message: &Message) -> Option<Result<JobInput, &'static str>> {
+    let from = message.header.sender;
+    let of_view = |call| JobInput::View(views::Input::Called(from, call));
+    let of_handover =
+        Call::from_body(&message.body).map(|call| call.map(|call| JobInput::Called { from, call }));
+    of_handover.or_else(|| Some(views::Call::from_body(&message.body)?.map(of_view)))
 }
 
 impl Cluster {
     /// Sends a call, unless the peer has not greeted. Its leader repeats a call that is lost.
-    pub(super) fn send_call(&mut self, to: NodeId, call: &Call) {
-        let message = Message { header: self.core.header(&self.config), body: call.body() };
+    pub(super) fn send_call(&mut self, to: NodeId, body: Body) {
+        let message = Message { header: self.core.header(&self.config), body };
         self.send(To::SameLink, message, self.greeted_link(&to));
     }
 
@@ -67,10 +76,14 @@ impl Cluster {
         server: &mut Server<'_>,
         (number, at): (u64, Link),
         (from, frame): (NodeId, &[u8]),
-        call: Result<Call, &str>,
+        call: Result<JobInput, &str>,
     ) {
         let is_tied = matches!(at, Link::Outbound(id) | Link::Inbound(Some(id)) if id == from);
         let is_known = is_tied && self.core.speaker(at, &from, &self.config.rules) == Some(from);
+        if !is_known && matches!(call, Ok(JobInput::View(_))) {
+            // A node tells its views to each peer, also to one that is just meeting it.
+            return;
+        }
         match call
             .and_then(|call| is_known.then_some(call).ok_or("a call of a hand-over from an unknown node"))
         {
@@ -79,7 +92,10 @@ impl Cluster {
             Ok(_) if self.unsaved.is_some() => {}
             Ok(call) => {
                 self.traced(|t| t.write(Event::Received { link: number, from, frame: frame_hash(frame) }));
-                self.job_input(server, JobInput::Called { from, call });
+                if matches!(call, JobInput::View(_)) {
+                    server.control.views.wake.notify_one();
+                }
+                self.job_input(server, call);
             }
         }
     }

@@ -7,12 +7,13 @@ use slotproof_model::migrate::SourceClaim;
 use slotproof_model::migration::JobInput;
 use slotproof_model::shard::confirmation::{self, ListedReplica, Subject, Verdict, Wait};
 use slotproof_model::shard::{self, ends_wait};
+use slotproof_model::views::Membership;
 use slotproof_model::{Command, Input, NodeId, OwnSlots, Slot, wire};
 use tokio::task::spawn_local;
 
 use super::bus::{during_script, tasks as bus};
 use super::settings::core_config;
-use super::{Cluster, cannot_save, migration, show};
+use super::{Cluster, cannot_save, migration, show, views};
 use crate::config::key;
 use crate::engine::{Call, ClusterHook, Control, Place, Server};
 use crate::net::{Connection, PortListener, accept_now};
@@ -66,6 +67,7 @@ impl Hook {
         server.lineage_step(shard::Event::Named(self.node.borrow().core.me()));
         server.lineage_step(shard::Event::Joins { has_keys: server.has_keys(), seed: seed() });
         self.node.borrow_mut().reports.own = server.file_report();
+        views::start(&shared, &self.node, server)?;
         migration::start(&shared, &self.node, server);
         self.node.borrow_mut().input(server, Input::Start, None);
         // At its start the node may have taken slots that had no owner.
@@ -103,12 +105,18 @@ impl ClusterHook for Hook {
     }
 
     fn job_input(&mut self, server: &mut Server<'_>, input: JobInput) {
-        self.node.borrow_mut().engine_input(server, input);
+        match input {
+            JobInput::View(input) => self.node.borrow_mut().view_input(server, input),
+            input => self.node.borrow_mut().engine_input(server, input),
+        }
     }
 
     fn config_changed(&mut self, server: &mut Server<'_>, names: &[&'static str]) -> Result<(), String> {
         if names.iter().any(|n| n.starts_with("cluster-") || n.starts_with("tls-") || *n == key::PORT.name) {
             let mut cluster = self.node.borrow_mut();
+            if self.joined.is_some() {
+                cluster.follow_setting(server)?;
+            }
             let (before, master) = (cluster.node_timeout, cluster.master_address());
             cluster.read_limits(server.control);
             let timeout = cluster.node_timeout;
@@ -249,6 +257,10 @@ impl ClusterHook for Hook {
         fields
     }
 
+    fn place_in_view(&self) -> Option<Membership> {
+        self.node.borrow().core.membership()
+    }
+
     fn is_saved(&self) -> bool {
         self.node.borrow().unsaved.is_none()
     }
@@ -279,8 +291,11 @@ impl ClusterHook for Hook {
         let words: Vec<&[u8]> = args.from(1).iter().collect();
         // The bus is not served before the node has joined.
         self.joined == Some(Ok(()))
-            && Command::parse(&words)
-                .is_ok_and(|command| self.node.borrow_mut().awaits_epochs(server, client, &command))
+            && Command::parse(&words).is_ok_and(|command| {
+                let mut cluster = self.node.borrow_mut();
+                cluster.awaits_view(server, client, &command)
+                    || cluster.awaits_epochs(server, client, &command)
+            })
     }
 
     fn confirms_departures(&self, slot: Slot) -> bool {
@@ -329,8 +344,11 @@ impl ClusterHook for Hook {
         self.joined.is_none() || self.node.borrow_mut().finish_reports(server)
     }
 
-    fn shutdown(&mut self, _: &mut Server<'_>) {
+    fn shutdown(&mut self, server: &mut Server<'_>) {
         let mut cluster = self.node.borrow_mut();
+        if self.joined == Some(Ok(())) {
+            cluster.end_views(server);
+        }
         cluster.end_trace(true);
         cluster.trace.close();
         cluster.save_again();

@@ -16,12 +16,12 @@ mod recorded;
 mod settings;
 mod show;
 mod step;
+mod views;
 
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use slotproof_model::migration::Call;
 use slotproof_model::pace::Timers;
 use slotproof_model::shard::{Waking, conf};
 use slotproof_model::view::Statistics;
@@ -49,8 +49,8 @@ pub(crate) use offline::SavedCore;
 use settings::{Adjust, announces_address, bus_port, core_config};
 use step::JobQueue;
 
-/// What nodes.conf holds: the state of the bus, and the records of hand-overs.
-type Written = (Saved, Option<String>);
+/// What nodes.conf holds: the state of the bus, the records of hand-overs, and the views.
+type Written = (Saved, Option<String>, Option<String>);
 
 /// A cluster node: the protocol core, and what the shell keeps for it.
 pub(crate) struct Cluster {
@@ -68,6 +68,7 @@ pub(crate) struct Cluster {
     file: NodesConf,
     reports: Reports,
     records: handover::Records,
+    watching: views::Watching,
     /// The state that this process last wrote to the file, without time stamps. Absent if that is
     /// not known.
     written: Option<Written>,
@@ -124,7 +125,7 @@ pub(crate) fn start(
     if listeners.is_empty() {
         return Err(StartError(format!("Failed listening on port {port} (cluster, bind {bind}), aborting.")));
     }
-    let inquiry = Inquiry::new(cluster.core.saved(), cluster.config.rules, cluster.trace.clone());
+    let inquiry = Inquiry::new(&cluster.core, cluster.config.rules, cluster.trace.clone());
     server.control.saves.journals.recorded = cluster.core.journalled_imports();
     server.control.saves.journals.known = cluster.core.known_journals();
     server.control.cluster = Some(Box::new(Hook {
@@ -187,6 +188,10 @@ impl Cluster {
         for records in nodes_conf::handovers(&bytes) {
             core.load_handovers(&records).map_err(corrupted)?;
         }
+        if let Some(text) = nodes_conf::views(&bytes) {
+            core.load_views(&text).map_err(corrupted)?;
+            views::keep_settings(&core, server.control)?;
+        }
         let mut cluster = Self {
             core,
             config,
@@ -201,6 +206,7 @@ impl Cluster {
             file,
             reports: Reports::load(&path).map_err(StartError)?,
             records: handover::Records::default(),
+            watching: views::Watching::default(),
             written: None,
             trace: Tracer::default(),
             statistics: Statistics::default(),
@@ -465,7 +471,7 @@ impl Cluster {
                 return true;
             }
         };
-        if let Some(call) = Call::from_body(&message.body) {
+        if let Some(call) = handover::call_in(&message) {
             let Some((at, _)) = self.receipt(number, &message) else { return false };
             self.receive_call(server, (number, at), (message.header.sender, bytes), call);
             return self.links.get(number).is_some();
@@ -559,6 +565,7 @@ impl Cluster {
             self.report_joined(server);
             if begins {
                 server.free_all_left_keys();
+                server.write_due_mark();
             }
             server.hand_over();
             self.report_replication(server);
@@ -655,7 +662,7 @@ fn write_file(
     tls_cluster: bool,
     fsync: bool,
 ) -> Result<(), Box<str>> {
-    let saved = (core.saved(), core.saved_handovers());
+    let saved = (core.saved(), core.saved_handovers(), core.saved_views());
     if !fsync && written.as_ref() == Some(&saved) {
         return Ok(());
     }
@@ -665,7 +672,7 @@ fn write_file(
         &Shown { clocks, connected: &connected },
         saved.1.as_deref(),
         tls_cluster,
-    );
+    ) + saved.2.as_deref().unwrap_or_default();
     *written = None;
     file.save(&text, fsync, Instant::now()).map_err(|e| -> Box<str> {
         let text = e.to_string();

@@ -44,6 +44,9 @@ pub(super) fn command(cluster: &mut Cluster, call: &mut Call<'_>) {
             {
                 return files(cluster, call, node);
             }
+            if words.first().is_some_and(|name| name.eq_ignore_ascii_case(b"info")) {
+                return info(cluster, call);
+            }
             let offset = call.control.cluster_offset();
             let is_at_main_port = call.session().is_at_main_port(&call.control.config);
             show(cluster, offset, is_at_main_port, call.reply, &words);
@@ -73,24 +76,33 @@ fn refusal(cluster: &Cluster, call: &Call<'_>, command: &Command) -> Option<Stri
     }
 }
 
+impl Cluster {
+    fn shown(&self, my_offset: u64, tls_client: bool) -> View<'_> {
+        View {
+            state: &self.core,
+            endpoint: self.config.endpoint,
+            tls_cluster: self.tls_cluster,
+            tls_client,
+            my_offset,
+        }
+    }
+}
+
+fn info(cluster: &Cluster, call: &mut Call<'_>) {
+    let mut statistics = cluster.statistics;
+    statistics.links_over_limit = cluster.links.over_limit;
+    let ordinary = cluster.shown(call.control.cluster_offset(), true).info().text(&statistics);
+    let is_current = call.control.current_data().is_some() && !call.control.is_ending();
+    call.reply.verbatim(ordinary + &cluster.core.view_info(is_current));
+}
+
 fn show(cluster: &Cluster, my_offset: u64, is_at_main_port: bool, reply: &mut Reply, words: &[&[u8]]) {
     let Some((name, rest)) = words.split_first() else { return reply.error("syntax error") };
-    let view = View {
-        state: &cluster.core,
-        endpoint: cluster.config.endpoint,
-        tls_cluster: cluster.tls_cluster,
-        tls_client: is_at_main_port,
-        my_offset,
-    };
+    let view = cluster.shown(my_offset, is_at_main_port);
     let connected = |id: &NodeId| cluster.links.outbound(id).is_some();
     let stamps = Shown { clocks: &cluster.clocks, connected: &connected };
     let node = rest.first().copied().unwrap_or_default();
     match name.to_ascii_lowercase().as_slice() {
-        b"info" => {
-            let mut statistics = cluster.statistics;
-            statistics.links_over_limit = cluster.links.over_limit;
-            reply.verbatim(view.info().text(&statistics));
-        }
         b"nodes" => reply.verbatim(view.nodes(&stamps)),
         b"myid" => reply.bulk(cluster.core.me().as_bytes()),
         b"myshardid" => reply.bulk(cluster.core.myself().master.unwrap_or(cluster.core.me()).as_bytes()),

@@ -66,6 +66,7 @@ impl Cluster {
         let name = self.core.me();
         let out = self.save_and_trace(server, step);
         let of_jobs = self.core.take_job_effects();
+        self.pass_duty_on(server);
         server.control.saves.journals.covered = Some(self.core.covered_imports());
         if self.core.me() != name {
             server.lineage_step(shard::Event::Named(self.core.me()));
@@ -82,7 +83,8 @@ impl Cluster {
             self.traced(|t| t.job(&JobEvent::Effects(of_jobs.clone())));
             for effect in of_jobs {
                 match effect {
-                    JobEffect::Call { to, call } => self.send_call(to, &call),
+                    JobEffect::Call { to, call } => self.send_call(to, call.body()),
+                    JobEffect::View(effect) => self.view_effect(server, effect),
                     other => self.job_queue.effects.push_back(other),
                 }
             }

@@ -1,6 +1,6 @@
 //! All directives of redis.conf 7.0 (config.c `static_configs`): the older name, the type and the
-//! default of each, and whether it has an effect here. `cluster-databases`, `cluster-rules`,
-//! `cluster-start-asks-peers`, `io-uring` and `trace` are added, which Redis does not have.
+//! default of each, and whether it has an effect here. `cluster-databases`, `cluster-linearizable`,
+//! `cluster-rules`, `cluster-start-asks-peers`, `io-uring` and `trace` are added, which Redis does not have.
 
 use std::marker::PhantomData;
 
@@ -163,6 +163,7 @@ directives! {
     CLUSTER_CONFIG_FILE "cluster-config-file" "" Text "nodes.conf" FIXED USED;
     CLUSTER_DATABASES "cluster-databases" "" Int(1, 1) "1" CHANGES USED;
     CLUSTER_ENABLED "cluster-enabled" "" YesNo "no" FIXED USED;
+    CLUSTER_LINEARIZABLE "cluster-linearizable" "" YesNo "no" CHANGES USED;
     CLUSTER_LINK_SENDBUF_LIMIT "cluster-link-sendbuf-limit" "" Memory(0, i64::MAX) "0" CHANGES USED;
     CLUSTER_MIGRATION_BARRIER "cluster-migration-barrier" "" Int(0, i32::MAX as i64) "1" CHANGES USED;
     CLUSTER_NODE_TIMEOUT "cluster-node-timeout" "" Int(0, i64::MAX) "15000" CHANGES USED;
@@ -321,7 +322,7 @@ pub const HIDDEN: [&str; 8] = [
 /// Whether CONFIG GET needs the full name of a directive. [`HIDDEN`] cannot grow, because its length is
 /// part of its public type.
 pub(super) fn is_hidden(name: &str) -> bool {
-    HIDDEN.contains(&name) || key::IO_URING.is(name)
+    HIDDEN.contains(&name) || key::IO_URING.is(name) || key::CLUSTER_LINEARIZABLE.is(name)
 }
 
 /// Finds a directive by any of its names, in upper or lower case.

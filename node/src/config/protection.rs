@@ -24,3 +24,12 @@ impl Config {
         DIRECTIVES.iter().chain(LATER_DIRECTIVES).filter_map(line).collect()
     }
 }
+
+impl Config {
+    /// Returns why `cluster-linearizable` can't have its value.
+    pub(crate) fn refusal_of_views(&self) -> Option<&'static str> {
+        let rules = slotproof_model::Rules::named(&self.text(key::CLUSTER_RULES)).unwrap_or_default();
+        (self.yes(key::CLUSTER_LINEARIZABLE) && !(self.yes(key::CLUSTER_ENABLED) && rules.hands_over))
+            .then_some("cluster-linearizable needs cluster-enabled yes and cluster-rules hardened")
+    }
+}

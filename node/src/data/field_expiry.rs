@@ -106,6 +106,17 @@ impl Keyspace {
         self.schedule.slots.values().map(|keys| keys.times.len()).sum()
     }
 
+    /// Whether a field of any hash may have expired.
+    pub(crate) fn has_due_fields(&self, now: i64) -> bool {
+        self.schedule.may_be_due(now)
+    }
+
+    /// Whether a key, or one of its fields, has expired and is still in memory.
+    pub(crate) fn has_expired_part(&self, key: &[u8], now: i64) -> bool {
+        let has_due_field = |value| next_expiry(value).is_some_and(|when| has_expired(when, now));
+        self.record(key).is_some_and(|record| record.is_due(now) || has_due_field(record.value()))
+    }
+
     /// Returns the number of fields that have expired.
     pub(crate) fn expired_fields(&self) -> u64 {
         self.expired_fields

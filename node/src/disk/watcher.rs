@@ -10,10 +10,11 @@ use super::operation::{Operation, Request, VARIABLE};
 static SOCKET: LazyLock<Option<OsString>> = LazyLock::new(|| std::env::var_os(VARIABLE));
 
 /// Returns a number that changes with each start of the machine. It is 0 if the system has none, and if
-/// a test simulates power failures.
+/// a test simulates power failures. A test can also name it in `SLOTPROOF_BOOT_ID`.
 pub(crate) fn boot_number() -> u32 {
     static NUMBER: LazyLock<Option<u32>> = LazyLock::new(|| {
-        let id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
+        let of_system = |_| std::fs::read_to_string("/proc/sys/kernel/random/boot_id");
+        let id = std::env::var("SLOTPROOF_BOOT_ID").or_else(of_system).ok()?;
         u32::from_str_radix(id.get(..8)?, 16).ok().filter(|_| SOCKET.is_none())
     });
     NUMBER.unwrap_or(0)

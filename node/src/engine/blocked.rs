@@ -476,7 +476,9 @@ impl Server<'_> {
         const WHY: &str =
             "-UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)";
         for client in self.control.clients.places() {
-            if self.unblock(client, Unblocked::Refused(WHY)) {
+            if self.unblock(client, Unblocked::Refused(WHY))
+                && self.control.clients[client].close != Close::Now
+            {
                 self.control.clients[client].close = Close::AfterReply;
             }
         }

@@ -128,6 +128,8 @@ impl Spec {
 const LISTS_SLOT: u32 = 1 << 27;
 /// The bit of [`Command::uses_data`].
 const USES_DATA: u32 = 1 << 28;
+/// The bit of [`Command::changes_role`].
+const CHANGES_ROLE: u32 = 1 << 29;
 
 /// The commands, with all their subcommands, whose replies neither show data nor acknowledge a change of it.
 /// A server whose replies wait must still answer them, or nobody could see why, and end the wait.
@@ -290,6 +292,8 @@ impl Command {
         ];
         let flags = flags.iter().filter(|(_, on)| *on).fold(0, |bits, (flag, _)| bits | *flag as u32);
         let flags = if full_name == "cluster|getkeysinslot" { flags | LISTS_SLOT } else { flags };
+        let changes_role = matches!(full_name, "cluster|failover" | "cluster|replicate" | "cluster|reset");
+        let flags = if changes_role { flags | CHANGES_ROLE } else { flags };
         let is_in = |list: &str, name: &str| list.split(' ').any(|it| it == name);
         let (container, sub) = full_name.split_once('|').unwrap_or((full_name, ""));
         let is_without_data = (is_in(WITHOUT_DATA, container) || is_in(WITHOUT_DATA, full_name))
@@ -333,7 +337,12 @@ impl Command {
     /// Whether it is SETSLOT, MIGRATE or GETKEYSINSLOT, with which a script moves a slot.
     #[inline]
     pub(crate) fn moves_slot(&self) -> bool {
-        self.flags & (Flag::IsSetSlot as u32 | Flag::IsMigrate as u32 | LISTS_SLOT) != 0
+        self.flags & (Flag::IsSetSlot as u32 | Flag::IsMigrate as u32 | LISTS_SLOT | CHANGES_ROLE) != 0
+    }
+
+    /// Whether it may give the node another role in the cluster, and so other slots.
+    pub(crate) fn changes_role(&self) -> bool {
+        self.flags & CHANGES_ROLE != 0
     }
 
     /// Whether its reply may show data, or acknowledge a change of it.

@@ -8,6 +8,7 @@ use std::io;
 use std::task::Poll;
 
 use slotproof_model::shard::commit::{CommitPoint, Requirement};
+use slotproof_model::views::Gate;
 
 use super::{Close, Control, Place, Server};
 
@@ -15,32 +16,46 @@ use super::{Close, Control, Place, Server};
 #[derive(Debug, Default)]
 pub(crate) struct Commit {
     /// Each has one entry for each requirement, in their order. It may have gone.
-    waiting: VecDeque<(Requirement, Place)>,
+    pub(super) waiting: VecDeque<(Requirement, Place)>,
     /// The commit point at which they were last looked at.
     point: CommitPoint,
+    /// What a linearizable shard has confirmed.
+    pub(crate) gate: Gate,
 }
 
 impl Control {
     #[inline]
     fn commit_point(&self) -> CommitPoint {
-        CommitPoint::new(&self.aof.facts(), self.standstill.holds_writes)
+        CommitPoint::new(&self.aof.facts(), self.commit.gate.passed(), self.standstill.holds_writes)
     }
 
     /// Whether output that shows data may have to wait, although its client has written nothing.
     #[inline]
     pub(super) fn may_hold_reads(&self) -> bool {
-        self.aof.syncs_always()
+        self.aof.syncs_always() || self.commit.gate.holds_output()
     }
 
-    /// Returns the requirement of output that shows the data as it is now.
+    /// Returns what the append-only file needs before output may show the data as it is now.
     fn needs_of_read(&self) -> Requirement {
         let seen = self.aof.group_of_last_write(self.propagation.has_changes());
         Requirement { seen, ..Requirement::default() }
     }
 
+    /// Adds the next mark of a linearizable shard to what a client's output needs.
+    #[inline]
+    fn with_mark(&mut self, client: Place, needs: Requirement) -> Requirement {
+        let session = &self.clients[client];
+        if !self.commit.gate.holds_output() || session.is_peer() {
+            return needs;
+        }
+        let is_write = session.outbox.answers_write;
+        Requirement { mark: self.next_mark(is_write), is_write, ..needs }
+    }
+
     /// Whether a reply that shows the data may leave at once.
     pub(super) fn may_show_data(&self) -> bool {
-        !self.may_hold_reads() || self.commit_point().meets(&self.needs_of_read())
+        !self.may_hold_reads()
+            || !self.commit.gate.holds_output() && self.commit_point().meets(&self.needs_of_read())
     }
 
     /// Gives a requirement to the output of a client that shows data and has none.
@@ -50,7 +65,8 @@ impl Control {
             && self.may_hold_reads()
             && !self.clients[client].is_peer()
         {
-            self.hold(client, from, self.needs_of_read());
+            let needs = self.with_mark(client, self.needs_of_read());
+            self.hold(client, from, needs);
         }
     }
 
@@ -95,6 +111,7 @@ impl Server<'_> {
             let waits = session.inflow.as_ref().is_none_or(|inflow| inflow.waits_for_file);
             // The write is the last one, so its reply needs no second requirement as a read.
             let needs = Requirement { written, seen: written, ..Requirement::default() };
+            let needs = control.with_mark(client, needs);
             if waits && control.hold(client, from, needs) {
                 control.aof.note_waiter(written);
             }
@@ -105,6 +122,9 @@ impl Server<'_> {
 
     /// Sends the output that the commit point meets now.
     pub(crate) fn send_committed(&mut self) {
+        if self.control.commit.gate.has_view() {
+            self.advance_gate();
+        }
         let point = self.control.commit_point();
         // The output of a running script's client is lent.
         if self.is_within_request() || std::mem::replace(&mut self.control.commit.point, point) == point {

@@ -39,6 +39,16 @@ pub fn dispatch(server: &mut Server<'_>, client: Place, reply: &mut Reply, args:
             return false;
         }
         Some(command) => 'run: {
+            if server.control.commit.gate.holds_output() && command.uses_data() {
+                if let Some(text) = server.control.routes.as_ref().and_then(|routes| routes.own_stop()) {
+                    let text = format!("-CLUSTERDOWN {text}");
+                    refuse(server, client, reply, Some(command), text);
+                    break 'run;
+                }
+                if waits_for_stream(server, client, command, args) {
+                    return false;
+                }
+            }
             if command.moves_slot() {
                 match step_of_move(server, client, command, args) {
                     RequestStep::Runs => {}
@@ -131,6 +141,22 @@ fn postpone(server: &mut Server<'_>, client: Place, command: &'static Command) -
     waits
 }
 
+/// Whether a read at a linearizable master waits for the end of a pause, because it needs a mark or a deletion
+/// in the stream.
+fn waits_for_stream(server: &mut Server<'_>, client: Place, command: &Command, args: Args<'_>) -> bool {
+    let session = &server.control.clients[client];
+    let waits = !session.is_peer()
+        && server.control.scripts.run.is_none()
+        && runs_any(session, command, args, |command, args| {
+            server.control.replication.awaits_successor() || server.meets_undeleted_key(command, args)
+        });
+    if waits {
+        let until_ms = Some(server.data.now_ms.saturating_add_unsigned(CRON_MS));
+        server.control.clients[client].blocked = Some(Blocked { why: Waiting::Pause, until_ms });
+    }
+    waits
+}
+
 /// Whether a command may write or propagate something. One that is only queued changes nothing yet.
 fn writes_now(session: &Session, command: &Command) -> bool {
     let queued = session.multi.as_ref().is_some_and(|m| m.may_propagate && command.has(Flag::IsExec));
@@ -156,6 +182,9 @@ fn step_of_move(server: &mut Server<'_>, client: Place, command: &Command, args:
             true => RequestStep::Waits,
             false => server.set_slot_step(client, args),
         }
+    } else if command.changes_role() {
+        let waits = server.control.commit.gate.has_view() && waits_for_epochs(server, client, args);
+        if waits { RequestStep::Waits } else { RequestStep::Runs }
     } else if command.has(Flag::IsMigrate) {
         if server.postpones_migrate(client) {
             return RequestStep::Waits;
@@ -206,7 +235,7 @@ fn runs_any(
     }
 }
 
-/// Whether a SETSLOT waits for the epochs of other masters. In a transaction it waits before it is queued.
+/// Whether a subcommand of CLUSTER waits for other nodes. In a transaction it waits before it is queued.
 fn waits_for_epochs(server: &mut Server<'_>, client: Place, args: Args<'_>) -> bool {
     let waits =
         server.with_cluster(|cluster, server| cluster.awaits_epochs(server, client, args)) == Some(true);
@@ -256,6 +285,9 @@ pub(crate) fn run(
     let ignores_use = session.no_touch && command.full_name != "touch";
     if ignores_use {
         server.data.db().ignores_use = true;
+    }
+    if server.control.commit.gate.deletes_expired() {
+        server.expire_named_keys(command, args);
     }
     let before = server.control.propagation.is_read().then(|| server.data.changes());
     let mark = reply.mark();

@@ -101,7 +101,7 @@ impl Server<'_> {
             return Room::Enough;
         }
         if self.control.replication.master().is_some()
-            && self.control.config.yes(key::REPLICA_IGNORE_MAXMEMORY)
+            && (self.control.config.yes(key::REPLICA_IGNORE_MAXMEMORY) || self.control.commit.gate.has_view())
         {
             // The master decides which keys are evicted.
             return Room::Enough;

@@ -13,6 +13,7 @@ mod commit;
 mod databases;
 mod dispatch;
 mod evict;
+mod gate;
 mod imports;
 mod limits;
 mod long_values;
@@ -165,7 +166,8 @@ pub struct Control {
     /// Present if the engine only reads data files for another program.
     pub(crate) offline: Option<Offline>,
     standstill: Standstill,
-    commit: Commit,
+    pub(crate) commit: Commit,
+    pub(crate) views: gate::ViewWork,
     /// 40 random hexadecimal digits, new at each start.
     pub run_id: String,
     /// The replicas of this server, and its master.
@@ -360,6 +362,12 @@ pub trait ClusterHook {
         Vec::new()
     }
 
+    /// Returns what this node is in its linearizable shard.
+    #[doc(hidden)]
+    fn place_in_view(&self) -> Option<slotproof_model::views::Membership> {
+        None
+    }
+
     /// Whether the last attempt to write nodes.conf succeeded.
     fn is_saved(&self) -> bool {
         true
@@ -387,7 +395,7 @@ pub trait ClusterHook {
         let _ = slot;
     }
 
-    /// Whether a client's request has to wait until other masters have told their epochs. The first
+    /// Whether a client's request has to wait until other masters have told their epochs, or for a view. The first
     /// argument of the request is CLUSTER.
     fn awaits_epochs(&mut self, server: &mut Server<'_>, client: Place, args: Args<'_>) -> bool {
         let _ = (server, client, args);
@@ -532,6 +540,7 @@ impl Engine {
             offline: None,
             standstill: Standstill::default(),
             commit: Commit::default(),
+            views: gate::ViewWork::default(),
             run_id: random_hex(),
             replication: Replication::default(),
             dumps: 0,

@@ -32,7 +32,7 @@ impl Command {
     }
 
     /// Whether it has keys that are not shard channels.
-    fn takes_real_keys(&self) -> bool {
+    pub(super) fn takes_real_keys(&self) -> bool {
         self.takes_keys() && !self.has(Flag::IsShardPubSub)
     }
 }

@@ -199,6 +199,17 @@ impl Outbox {
         }
     }
 
+    /// Holds back all unsent output for good.
+    pub(super) fn condemn(&mut self) {
+        let needs = Requirement { verdict: Some(0), ..Requirement::default() };
+        self.holds.push_front(Hold { needs, from: self.left, promises: Vec::new() });
+    }
+
+    /// Whether output waits for a mark that has not passed, or has no requirement yet.
+    pub(super) fn awaits_gate(&self) -> bool {
+        self.unjudged.is_some() || self.holds.iter().any(|it| it.needs.mark > 0)
+    }
+
     /// Whether all output waits, because the node may have been replaced during a standstill.
     pub(super) fn is_doubted(&self) -> bool {
         self.holds.front().is_some_and(|it| it.needs.is_doubted)
@@ -271,6 +282,10 @@ impl Server<'_> {
         mut write: impl FnMut(&[IoSlice<'_>]) -> Poll<io::Result<usize>>,
     ) -> io::Result<()> {
         const MOST_PIECES: usize = 32;
+        if self.control.commit.gate.is_due() && self.control.clients[client].replica.is_some() {
+            // So one write carries the requests of a round and their mark.
+            self.write_due_mark();
+        }
         let (now, control) = (self.data.now_ms, &mut *self.control);
         control.release_output(client);
         let (session, mut sent) = (&mut control.clients[client], 0);
@@ -343,7 +358,7 @@ mod tests {
             self.take_unjudged();
             let mut log = Log::default();
             log.written = written;
-            self.release(&CommitPoint::new(&log, false));
+            self.release(&CommitPoint::new(&log, (0, 0), false));
             self.released()
         }
     }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use super::{Blocked, Control, Server, Shared, Waiting};
 use crate::config::Key;
 use crate::persistence::saving::run_save;
-use crate::replication::{fail_over_before_shutdown, let_replicas_catch_up};
+use crate::replication::{fail_over_before_shutdown, leave_view, let_replicas_catch_up};
 
 /// How the server is to end.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -144,6 +144,7 @@ pub(crate) async fn finish_shutdown(shared: &Shared) -> bool {
     if shared.borrow().control.cluster_shutdown.failover {
         fail_over_before_shutdown(shared).await;
     }
+    leave_view(shared).await;
     let_replicas_catch_up(shared).await;
     while shared.borrow().control.awaits_rewrite() {
         tokio::time::sleep(LOOK).await;

@@ -34,8 +34,6 @@ impl Server<'_> {
     /// Lets waiting clients and the master know how much of the append-only file is durable.
     pub(crate) fn announce_durable(&mut self) {
         self.serve_wait();
-        if let Some(client) = self.control.replication.master.as_ref().and_then(|master| master.client) {
-            self.control.clients[client].outbox.wake.notify_one();
-        }
+        self.control.wake_master_link();
     }
 }

@@ -56,6 +56,7 @@ impl Server<'_> {
             self.control.replication.awaits_successor = true;
         } else {
             self.control.replication.awaits_successor = false;
+            self.control.aof.wake();
             self.end_pause();
             let before = self.control.replication.pause_before.take();
             self.set_pause(before.filter(|pause| pause.until_ms > self.data.now_ms));

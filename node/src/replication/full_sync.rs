@@ -19,6 +19,7 @@ use std::time::Duration;
 
 use slotproof_model::migration::{JobInput, Notice};
 use slotproof_model::shard::{Event, Start};
+use slotproof_model::views;
 use tokio::task::{spawn_local, yield_now};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -237,10 +238,11 @@ pub(super) async fn receive_dump(
     // Redis loads a small dump before it serves any client. Here clients are served from the old
     // data for that time, and no command gets the error LOADING.
     let is_quick = !beside && collected.is_some() && source.read <= SMALL_DUMP && !is_delayed;
-    if is_being_elected(&shared.borrow().control) {
+    if is_being_elected(&shared.borrow().control) && !shared.borrow().control.commit.gate.has_view() {
         log.notice("MASTER <-> REPLICA sync: Keeping the old data until the manual failover has ended");
     }
     outlast(shared, |control| control.is_ending() || is_being_elected(control)).await;
+    with_server(shared, |server| server.give_name_up()).map_err(Failure::Load).map_err(failed)?;
     shared.borrow_mut().control.keep_files_before_dump().map_err(Failure::Load).map_err(failed)?;
     shared.borrow_mut().control.replication.loads = match &collected {
         Some(file) => Loads::From(file.0.clone()),
@@ -462,6 +464,11 @@ impl Control {
         self.replication.rewrites_aof && aof.is_on() && is_due
     }
 
+    /// Whether the append-only file does not have the data in memory, because of a dump or a load.
+    pub(crate) fn is_replacing_data(&self) -> bool {
+        self.link() == Some(Link::Transfer) || self.replication.has_dropped_data || self.loading.is_some()
+    }
+
     /// Whether the data that clients would see is whole, so that it may replace the RDB file.
     pub(crate) fn has_whole_data(&self) -> bool {
         let is_beside =
@@ -490,7 +497,19 @@ impl Server<'_> {
         saves
     }
 
+    /// Makes sure that no view names the data that a dump is about to replace.
+    fn give_name_up(&mut self) -> Result<(), String> {
+        if self.control.commit.gate.has_name() {
+            self.tell_jobs(JobInput::View(views::Input::DumpArrives));
+        }
+        match self.control.commit.gate.must_keep_data() {
+            true => Err("The cluster config file still names my old data".into()),
+            false => Ok(()),
+        }
+    }
+
     fn drop_old_data(&mut self) {
+        self.control.replication.has_dropped_data = true;
         self.lineage_step(Event::DataDropped);
         self.forget_save();
         self.data.dbs.iter_mut().for_each(|db| db.clear(true));
@@ -509,6 +528,7 @@ impl Server<'_> {
         self.control.end_loading();
         self.lineage_step(Event::DumpLoaded { id: id.to_owned(), offset: position });
         self.control.replication.rewrites_aof = true;
+        self.control.replication.has_dropped_data = false;
         self.refresh();
         self.tell_jobs(JobInput::Loaded(imports));
         self.restart_aof();

@@ -14,6 +14,7 @@ use std::time::Duration;
 use slotproof_model::NodeId;
 use slotproof_model::shard::durability::DurableOffset;
 use slotproof_model::shard::{self, Event, NameCheck, NameReply, Outcome};
+use slotproof_model::views::Confirmer;
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
@@ -22,7 +23,7 @@ use super::full_sync::receive_dump;
 use super::report::NAME_CAPABILITY;
 use super::{Link, Master, Repeater, with_server};
 use crate::config::key;
-use crate::engine::{Close, Shared};
+use crate::engine::{Close, Control, Server, Shared};
 use crate::net::{Client, Dialer, Login, is_timeout, line, probe};
 use crate::observe::{Log, unix_micros};
 use crate::resp::parse_i64;
@@ -464,6 +465,25 @@ fn is_id(text: &str) -> bool {
     text.len() == 40 && text.bytes().all(|b| b.is_ascii_alphanumeric())
 }
 
+/// Lets a replica of a linearizable shard confirm the stream up to an offset. Returns whether it confirms
+/// more than before, and whether it will when its file has taken the rest.
+fn confirm(server: &mut Server<'_>, confirmer: &mut Confirmer, offset: i64) -> (bool, bool) {
+    server.control.views.is_unconfirmed = false;
+    if !server.control.commit.gate.has_view() {
+        *confirmer = Confirmer::default();
+        return (false, false);
+    }
+    server.write_without_delay();
+    let Control { commit, aof, views, .. } = &mut *server.control;
+    let is_news = confirmer.advance(&commit.gate, &aof.facts(), aof.last_group(), offset);
+    let confirmed = confirmer.confirmation().map(|it| it.offset);
+    views.is_unconfirmed = confirmed < Some(offset);
+    if views.is_urgent {
+        views.wake.notify_one();
+    }
+    (is_news, views.is_unconfirmed && confirmed.is_some())
+}
+
 /// Repeats the master's stream until the connection ends.
 async fn repeat_stream(
     shared: &Shared,
@@ -476,6 +496,7 @@ async fn repeat_stream(
         (Rc::clone(&control.log), Arc::clone(&control.clients[client].outbox.wake))
     };
     let (mut next_ack, mut durable) = (pin!(sleep_until(Instant::now())), DurableOffset::default());
+    let mut confirmer = Confirmer::default();
     loop {
         while shared.borrow().control.loading.is_some() {
             // During DEBUG RELOAD the stream waits until all keys are there again.
@@ -522,11 +543,13 @@ async fn repeat_stream(
             log.notice("Caching the disconnected master state.");
             return Err(Ended::AtOnce);
         }
+        let (is_confirmed, awaits_file) = confirm(&mut shared.borrow_mut().server(), &mut confirmer, offset);
         let is_news = {
             let aof = &shared.borrow().control.aof;
             durable.advance(&aof.facts(), aof.last_group(), offset)
         };
-        if ack_requested || is_news || next_ack.deadline() <= Instant::now() {
+        // The confirmation that follows answers the request too.
+        if ack_requested && !awaits_file || is_confirmed || is_news || next_ack.deadline() <= Instant::now() {
             next_ack.as_mut().reset(Instant::now() + Duration::from_secs(1));
             // An acknowledgement of any offset would count for `min-replicas-to-write`.
             if !shared.borrow().control.replication.lineage().lacks_write() {
@@ -535,6 +558,7 @@ async fn repeat_stream(
                     offset,
                     durable.reached(),
                     control.has_plain_readers(),
+                    confirmer.confirmation(),
                 );
                 wire.offer(&request);
             }

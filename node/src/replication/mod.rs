@@ -17,6 +17,7 @@ mod follow;
 mod full_sync;
 mod held_replies;
 mod held_requests;
+mod leaving;
 mod lineage;
 mod link;
 mod repeater;
@@ -44,6 +45,7 @@ pub(crate) use durable::{FileWait, NO_AOF};
 pub(crate) use follow::CurrentData;
 pub use follow::{Link, Master};
 pub(crate) use held_requests::RequestStep;
+pub(crate) use leaving::leave_view;
 pub(crate) use lineage::seed;
 pub use repeater::Repeater;
 pub(crate) use replicas::MASTERDOWN;
@@ -104,6 +106,8 @@ pub struct Replication {
     stays_out: Option<StaysOut>,
     /// How the last dump of a master is loaded.
     loads: Loads,
+    /// Whether the data is dropped for a dump that is not loaded.
+    has_dropped_data: bool,
     /// Whether the append-only file may still be that from before the last dump of a master.
     rewrites_aof: bool,
     /// Whether the replicas have to be asked for their offsets.
@@ -128,6 +132,11 @@ impl Replication {
     /// Whether the cluster node has to report its slots again, since this was last asked.
     pub(crate) fn take_joined(&mut self) -> bool {
         std::mem::take(&mut self.joined)
+    }
+
+    /// Whether all writes wait, because a replica takes over by CLUSTER FAILOVER.
+    pub(crate) fn awaits_successor(&self) -> bool {
+        self.awaits_successor
     }
 
     /// Notes that this server had replicas before its start. One of them may have replaced it.

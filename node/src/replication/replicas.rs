@@ -218,7 +218,11 @@ impl Control {
     /// number is required.
     pub fn good_replicas(&self, now_ms: i64) -> Option<i64> {
         let silence = |replica: &Replica| now_ms / 1000 - replica.heard_ms / 1000;
-        self.least_replicas().good(self.replicas().map(|(_, it)| (it.progress(), silence(it))))
+        let gate = &self.commit.gate;
+        let counts =
+            |session: &Session| !gate.holds_output() || session.node.is_some_and(|id| gate.has_member(id));
+        let replicas = self.replicas().filter(|(session, _)| counts(session));
+        self.least_replicas().good(replicas.map(|(_, it)| (it.progress(), silence(it))))
     }
 
     pub(crate) fn least_replicas(&self) -> LeastReplicas {
@@ -267,7 +271,8 @@ impl Server<'_> {
             return (lacks && (writes(command) || queued(&writes)))
                 .then_some("-NOREPLICAS Not enough good replicas to write.");
         }
-        if (writes(command) || queued(&writes)) && control.config.yes(key::REPLICA_READ_ONLY) {
+        let is_read_only = control.config.yes(key::REPLICA_READ_ONLY) || control.commit.gate.has_view();
+        if (writes(command) || queued(&writes)) && is_read_only {
             return Some("-READONLY You can't write against a read only replica.");
         }
         let needs_link = |command: &Command| !command.has(Flag::Stale);
@@ -388,6 +393,7 @@ impl Server<'_> {
         if offset > replica.acknowledged || offset >= end {
             replica.advanced_ms = now;
         }
+        let confirmation = session.node.zip(report.confirmation).filter(|_| replica.is_online());
         (replica.report, replica.durable) = (report, durable);
         self.control.moves.wake_jobs();
         replica.acknowledged = replica.acknowledged.max(offset);
@@ -395,6 +401,10 @@ impl Server<'_> {
         if replica.stage == Stage::Online {
             replica.awaits_ack = false;
             session.outbox.wake.notify_one();
+        }
+        if let Some((node, confirmation)) = confirmation {
+            self.control.commit.gate.hear(node, confirmation);
+            self.send_committed();
         }
         self.serve_wait();
         self.send_answers();
@@ -455,6 +465,7 @@ impl Server<'_> {
         let session = &mut self.control.clients[client];
         let Some(replica) = session.replica.take() else { return };
         let name = session.replica_name();
+        session.node.into_iter().for_each(|node| self.control.commit.gate.forget(node));
         let replication = &mut self.control.replication;
         replication.replicas.retain(|&other| other != client);
         if replication.replicas.is_empty() {

@@ -1,12 +1,13 @@
-//! What a cluster node tells its master for hand-overs, in words that other servers ignore.
+//! What a cluster node tells its master for hand-overs and views, in words that other servers ignore.
 //!
 //! It names itself as a capability of REPLCONF. Its report follows the offset of REPLCONF ACK, as pairs
-//! of words: `saving JOB`, `saved JOB`, `fault TEXT` and `readers plain`.
+//! of words: `saving JOB`, `saved JOB`, `fault TEXT`, `readers plain` and `confirms CONFIRMATION`.
 
 use std::collections::BTreeMap;
 
 use slotproof_model::NodeId;
 use slotproof_model::migration::{JobName, MAX_RECORDS};
+use slotproof_model::views::Confirmation;
 
 use crate::engine::{Control, Place};
 use crate::resp::{Args, write_request};
@@ -25,6 +26,8 @@ pub(crate) struct Report {
     pub(crate) fault: Option<String>,
     /// Whether it passes the stream on to a server that cannot read blocks. Only the master's copy has this.
     pub(crate) has_plain_readers: bool,
+    /// What it confirms to a linearizable shard. Only the master's copy has this.
+    pub(crate) confirmation: Option<Confirmation>,
 }
 
 impl Report {
@@ -36,6 +39,8 @@ impl Report {
             if words.is(at - 1, "fault") {
                 let text = String::from_utf8_lossy(&value[..value.len().min(MAX_FAULT)]);
                 report.fault = Some(text.replace(char::is_control, " "));
+            } else if words.is(at - 1, "confirms") {
+                report.confirmation = Confirmation::parse(value);
             } else if words.is(at - 1, "readers") {
                 report.has_plain_readers = true;
             } else if is_saved || words.is(at - 1, "saving") {
@@ -51,11 +56,14 @@ impl Report {
         offset: i64,
         durable: Option<i64>,
         has_plain_readers: bool,
+        confirmation: Option<Confirmation>,
     ) -> Vec<u8> {
+        let confirmation = confirmation.map(|it| it.to_string());
         let durable = durable.map(|offset| offset.to_string());
         let (offset, mut request) = (offset.to_string(), Vec::new());
         let mut words = vec!["REPLCONF", "ACK", &offset];
         words.extend(durable.iter().flat_map(|offset| ["FACK", offset]));
+        words.extend(confirmation.iter().flat_map(|text| ["confirms", text]));
         words.extend(self.fault.iter().flat_map(|why| ["fault", why]));
         words.extend(["readers", "plain"].into_iter().filter(|_| has_plain_readers));
         for (job, is_saved) in &self.imports {
@@ -79,6 +87,11 @@ impl Control {
         }
         self.replication.report = report;
         self.replication.note_ack_request();
+        self.wake_master_link();
+    }
+
+    /// Lets this replica look whether its master has to hear something.
+    pub(crate) fn wake_master_link(&self) {
         if let Some(client) = self.replication.master.as_ref().and_then(|master| master.client) {
             self.clients[client].outbox.wake.notify_one();
         }

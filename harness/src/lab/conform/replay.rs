@@ -5,7 +5,9 @@ use std::collections::VecDeque;
 
 use slotproof_model::check::spec;
 use slotproof_model::migration::{JobEffect, JobInput};
-use slotproof_model::{Body, Config, Effect, Effects, Input, Keyspace, NodeId, NodeState, Slot, Timer, wire};
+use slotproof_model::{
+    Body, Config, Effect, Effects, Input, Keyspace, NodeId, NodeState, Slot, Timer, views, wire,
+};
 use slotproof_node::trace::{Answer, Beginning, Event, JobEvent, Record, ShardEvent, frame_hash};
 
 use super::coverage::Coverage;
@@ -280,7 +282,8 @@ impl Replay {
             JobEvent::Step { input, answers, unsaved, effects, digest } => {
                 self.nothing_left()?;
                 self.steps += 1;
-                let is_call = matches!(input, JobInput::Called { .. });
+                let is_call =
+                    matches!(input, JobInput::Called { .. } | JobInput::View(views::Input::Called(..)));
                 if self.arrived.take().is_some() != is_call {
                     let problem = match is_call {
                         true => "the step takes a call that did not arrive",
@@ -302,11 +305,13 @@ impl Replay {
                     return Err(self.difference("the effects of jobs differ", Some(model), Some(trace)));
                 }
                 for effect in taken {
-                    if let JobEffect::Call { call, .. } = effect {
-                        let (header, body) = (self.state.header(&self.config), call.body());
-                        self.duties
-                            .push_back(Duty::Send(Box::new(slotproof_model::Message { header, body })));
-                    }
+                    let body = match effect {
+                        JobEffect::Call { call, .. } => call.body(),
+                        JobEffect::View(views::Effect::Call(_, call)) => call.body(),
+                        _ => continue,
+                    };
+                    let header = self.state.header(&self.config);
+                    self.duties.push_back(Duty::Send(Box::new(slotproof_model::Message { header, body })));
                 }
                 self.coverage.job_effects(taken);
                 Ok(None)

@@ -149,7 +149,9 @@ impl Shard {
                     same("where the data comes from", &origins[0], &own.origin)?;
                 }
                 same("the decision to join", &self.inquiry.decide(&config.rules, &own), &decision)?;
-                self.may_join = decision.admission == Admission::Join;
+                let has_view = state.shard_view().is_some();
+                self.may_join = decision.admission == Admission::Join
+                    || has_view && slotproof_model::views::joins_at_once(&decision.admission).is_some();
                 Ok(Some(match decision.admission {
                     Admission::Join => "admission: the node may join",
                     Admission::Copy(_) => "admission: the node had to copy its replica",

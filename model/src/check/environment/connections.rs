@@ -116,7 +116,10 @@ pub(crate) trait Connecting<K: Keys>: Waiting<K> {
             JobEffect::Accept(_) | JobEffect::Refuse(_) => {}
             // The host has the bus, the clock, the clients and the process.
             JobEffect::Call { .. } | JobEffect::Arm { .. } | JobEffect::ExtendPause(_) => {}
-            JobEffect::PauseWrites(_) | JobEffect::Abort(_) | JobEffect::Ended { .. } => {}
+            JobEffect::PauseWrites(_)
+            | JobEffect::Abort(_)
+            | JobEffect::Ended { .. }
+            | JobEffect::View(_) => {}
         }
     }
 

@@ -85,6 +85,8 @@ impl Run<'_> {
                 self.end_process(at, Life::Ended, false);
                 self.later(SECOND, Event::Restarts(at));
             }
+            // No node of a simulation has the setting.
+            JobEffect::View(_) => {}
             JobEffect::Call { to, call } => {
                 let header = self.nodes[at].core.header(&self.nodes[at].config);
                 self.send(at, To::Outbound(to), Box::new(crate::Message { header, body: call.body() }), None);

@@ -44,14 +44,15 @@ impl NodeState {
     /// - **Worlds**: `handover-restart-copies`
     /// - **Seeded faults**: `WithholdsCopyFromMaster` (L1)
     pub fn may_feed(&self, config: &Config, asker: Option<NodeId>, is_full: bool) -> bool {
-        self.handovers().iter().filter(|record| record.is_open()).all(|record| {
-            let (Some(asker), Some(side)) = (asker, record.side) else { return !is_full };
-            let is_ours = record.terms.shard(side).contains(&asker);
-            match Some(asker) == self.myself().master && !mutation!(config, WithholdsCopyFromMaster) {
-                true => is_ours || record.terms.members().all(|id| id != asker),
-                false => is_ours && !is_full,
-            }
-        })
+        !self.withholds_data()
+            && self.handovers().iter().filter(|record| record.is_open()).all(|record| {
+                let (Some(asker), Some(side)) = (asker, record.side) else { return !is_full };
+                let is_ours = record.terms.shard(side).contains(&asker);
+                match Some(asker) == self.myself().master && !mutation!(config, WithholdsCopyFromMaster) {
+                    true => is_ours || record.terms.members().all(|id| id != asker),
+                    false => is_ours && !is_full,
+                }
+            })
     }
 
     /// Whether the keys of a slot that I lose to this node stay until my record releases them. An UPDATE can
@@ -77,6 +78,11 @@ impl NodeState {
     /// With an open record, that node must have the record too, or have joined after its master had acted.
     /// Otherwise I stay in my shard, even if it has no slot left.
     pub(crate) fn may_follow(&self, master: NodeId) -> bool {
+        // In a linearizable shard only the view gives me a master.
+        self.shard_view().is_none() && self.records_allow_following(master)
+    }
+
+    pub(crate) fn records_allow_following(&self, master: NodeId) -> bool {
         self.scratch.successor == Some(master)
             || self.handovers().iter().filter(|record| record.is_open()).all(|record| {
                 let Handover { terms, side, .. } = record;

@@ -15,12 +15,14 @@ pub(super) const NO_ROOM: &str =
 impl NodeState {
     /// Opens the record of my own job, and tells my replicas.
     pub(super) fn open_record(&mut self, terms: &Terms, side: Role) -> Result<(), String> {
+        self.view_allows_record(terms, side)?;
         let record = self.record_for(terms).ok_or(NO_ROOM)?;
         if record.promised > 0 || record.outcome.is_some() {
             return Err("The voters have given up waiting for this job".into());
         }
         self.take_side(terms, side);
         self.emit(JobEffect::TellReplicas(Notice::Handover(Box::new(terms.clone()))));
+        self.send_terms_through_gate(terms.job);
         self.routes_changed();
         Ok(())
     }
@@ -54,7 +56,7 @@ impl NodeState {
         }
     }
 
-    pub(super) fn go_on_if_confirmed(&mut self, name: JobName, cx: &mut StepContext<'_>) {
+    pub(crate) fn go_on_if_confirmed(&mut self, name: JobName, cx: &mut StepContext<'_>) {
         let skips = match self.job(&name).map(|job| job.role) {
             Some(Role::Source) => mutation!(cx.config, SkipsSourceReplicas),
             _ => mutation!(cx.config, SkipsTargetReplicas),
@@ -62,7 +64,9 @@ impl NodeState {
         let skips_suspects = mutation!(cx.config, SkipsSuspectedReplicas);
         let is_skipped =
             |id: &NodeId| skips || skips_suspects && self.peer(id).is_some_and(|it| it.is_pfail());
-        if self.awaited_replicas(name).is_some_and(|awaited| awaited.iter().all(is_skipped)) {
+        if self.awaited_replicas(name).is_some_and(|awaited| awaited.iter().all(is_skipped))
+            && self.terms_have_passed_gate(name)
+        {
             self.handover_event(name, Event::Confirmed, cx);
         }
     }

@@ -51,6 +51,9 @@ impl NodeState {
                 {
                     self.end_election(cx);
                 }
+                if side == Role::Source {
+                    self.slots_leave_copy(&terms);
+                }
                 self.rebind(&terms, epoch, cx);
                 self.note_masters_claim(job);
             }
@@ -136,7 +139,7 @@ impl NodeState {
     }
 
     fn act_on_moves(&mut self, cx: &mut StepContext<'_>) {
-        if !self.is_master() || self.successor().is_some() {
+        if !self.is_master() || self.successor().is_some() || self.has_lost_view() {
             return;
         }
         for record in self.handovers().iter().filter(|it| it.is_open()).cloned().collect::<Vec<_>>() {
@@ -157,6 +160,7 @@ impl NodeState {
                             self.del_slot(slot, cx);
                         }
                     }
+                    self.copy_takes_own_slots();
                     continue;
                 }
                 _ if is_successor && mutation!(cx.config, SuccessorTakesNoSlots) => {
@@ -170,7 +174,9 @@ impl NodeState {
             }
             self.routes_changed();
             self.save_fsync();
-            // A replica with an open record must not see the end of the import.
+            // A replica must have its new slots when it closes the record, and must not see the end of the
+            // import before that.
+            self.tell_shard();
             self.emit(JobEffect::TellReplicas(Notice::Settled { job, outcome }));
             self.handover_event(job, Event::Done, cx);
             if side == Role::Target {
@@ -227,10 +233,12 @@ impl NodeState {
         self.promises_all(cx.out);
         self.myself_mut().config_epoch = self.myself().config_epoch.max(epoch);
         let source = terms.source.first().copied().filter(|id| self.peer(id).is_some());
-        let source = source.filter(|_| cx.config.rules.target_outbids_source);
+        let source = source.filter(|_| cx.config.rules.target_outbids_source && self.shard_view().is_none());
         for slot in terms.slots.iter() {
             let is_stranger = |id: NodeId| terms.members().all(|member| member != id);
-            if self.owner(slot).is_some_and(|it| is_stranger(it.id) && it.config_epoch > epoch) {
+            if self.owner(slot).is_some_and(|it| is_stranger(it.id) && it.config_epoch > epoch)
+                && self.shard_view().is_none()
+            {
                 continue;
             }
             self.del_slot(slot, cx);
@@ -239,6 +247,7 @@ impl NodeState {
             // A node that has not heard of the move can pass on the old claim with a new epoch of the source.
             self.set_recent_import(slot, source);
         }
+        self.copy_takes_own_slots();
         cx.out.0.extend(source.map(|node| Effect::Stamp { node, stamp: Stamp::TookOver }));
         self.todo.update_state = true;
         self.own_slots_changed(cx);
@@ -265,7 +274,13 @@ impl NodeState {
 
     /// Deletes moved keys again that old data files have brought back, at a start or a promotion.
     pub(in crate::migration) fn drop_old_copies(&mut self, cx: &mut StepContext<'_>) {
-        for record in self.handovers().iter().filter(|it| !it.is_open()).cloned().collect::<Vec<_>>() {
+        for record in self
+            .handovers()
+            .iter()
+            .filter(|it| !it.is_open() && !self.has_lost_view())
+            .cloned()
+            .collect::<Vec<_>>()
+        {
             let (Some(side), Some(outcome)) = (record.side, record.outcome) else { continue };
             let has_target = record.terms.target.iter().any(|id| self.peer(id).is_some());
             if side == Role::Source && outcome != Outcome::Stayed && has_target {

@@ -17,8 +17,8 @@ use super::record::{Handover, Outcome, Proposal, Terms};
 use crate::message::Body;
 use crate::migration::{JobName, Role};
 use crate::state::NodeState;
+use crate::text::fields::{fields, optional, or_dash, parse_ranges, ranges};
 use crate::types::id::{Epoch, NodeId};
-use crate::types::slot::{SLOTS, Slot, SlotSet};
 
 /// The id of the module messages that carry calls. Other servers ignore a message of a module that they
 /// do not have.
@@ -28,9 +28,7 @@ const VERSION: u8 = 1;
 
 impl fmt::Display for Terms {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let ranges: Vec<String> =
-            self.slots.ranges().map(|(first, last)| format!("{first}-{last}")).collect();
-        write!(f, "{}/{}", self.job, ranges.join(","))?;
+        write!(f, "{}/{}", self.job, ranges(&self.slots))?;
         for nodes in [&self.source, &self.target, &self.witnesses] {
             write!(f, "/{}", nodes.iter().map(NodeId::as_str).collect::<Vec<_>>().join(","))?;
         }
@@ -42,13 +40,7 @@ impl Terms {
     /// Reads what `to_string` has written.
     pub fn parse(text: &str) -> Option<Self> {
         let [job, ranges, source, target, witnesses] = fields(text, '/')?;
-        let mut slots = SlotSet::new(SLOTS);
-        for range in ranges.split(',') {
-            let [first, last] =
-                fields(range, '-')?.map(|word| word.parse::<u16>().ok().filter(|n| *n < SLOTS));
-            // No slot twice, which also limits the work.
-            (first?..=last?).all(|slot| slots.insert(Slot::new(slot))).then_some(())?;
-        }
+        let slots = parse_ranges(ranges)?;
         let nodes = |list: &str| -> Option<Vec<NodeId>> {
             list.split_terminator(',').map(|id| NodeId::parse(id.as_bytes()).ok()).collect()
         };
@@ -211,18 +203,4 @@ fn proposal(text: &str) -> Option<Proposal> {
 
 fn name(text: &str) -> Option<JobName> {
     JobName::parse(text.as_bytes())
-}
-
-/// Splits a text into `N` fields. The last one has the rest of the text.
-fn fields<const N: usize>(text: &str, separator: char) -> Option<[&str; N]> {
-    text.splitn(N, separator).collect::<Vec<_>>().try_into().ok()
-}
-
-fn or_dash(value: Option<impl fmt::Display>) -> String {
-    value.map_or_else(|| "-".to_owned(), |value| value.to_string())
-}
-
-/// Reads a value that may be missing. Returns `None` if it is malformed.
-fn optional<T>(text: &str, parse: impl FnOnce(&str) -> Option<T>) -> Option<Option<T>> {
-    if text == "-" { Some(None) } else { parse(text).map(Some) }
 }

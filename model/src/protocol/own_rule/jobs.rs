@@ -109,10 +109,16 @@ pub(super) fn waiting(state: &NodeState, input: &JobInput) -> Option<Job> {
 
 /// Returns whether an own rule gets an input of the jobs.
 pub(crate) fn is_for_own_rule(input: &JobInput) -> bool {
-    use JobInput::{DataRefused, Flushed, Received, Repeat, Tidy, TidyUp};
+    use JobInput::{DataRefused, Flushed, Received, Repeat, Tidy, TidyUp, View};
     !matches!(
         input,
-        DataRefused(_) | Flushed | Repeat | Tidy | TidyUp(_) | Received { message: Message::Ack, .. }
+        DataRefused(_)
+            | Flushed
+            | Repeat
+            | Tidy
+            | TidyUp(_)
+            | View(_)
+            | Received { message: Message::Ack, .. }
     )
 }
 

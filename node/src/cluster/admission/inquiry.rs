@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use slotproof_model::shard::{self, Answer, Contact, Decision, InquiryEvent, Limit, ReplicaData, info_field};
 use slotproof_model::view::ClusterInfo;
-use slotproof_model::{Address, Admission, Gap, NodeId, Objection, Rules, Saved, nodes_conf};
+use slotproof_model::{Address, Admission, Gap, NodeId, NodeState, Objection, Rules, nodes_conf, views};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
@@ -44,10 +44,12 @@ pub(crate) struct Inquiry {
     /// The addresses whose refusal is in the log.
     refusers: BTreeSet<(Box<str>, u16)>,
     remarks: Remarks,
+    has_view: bool,
 }
 
 impl Inquiry {
-    pub(crate) fn new(saved: Saved, rules: Rules, trace: Tracer) -> Self {
+    pub(crate) fn new(core: &NodeState, rules: Rules, trace: Tracer) -> Self {
+        let saved = core.saved();
         let remarks = Remarks::new(&saved);
         Self {
             state: shard::Inquiry::new(saved),
@@ -56,6 +58,7 @@ impl Inquiry {
             asked: None,
             refusers: BTreeSet::new(),
             remarks,
+            has_view: core.shard_view().is_some(),
         }
     }
 
@@ -139,10 +142,15 @@ impl Inquiry {
             let node_timeout = shared.borrow().control.config.int(key::CLUSTER_NODE_TIMEOUT).unsigned_abs();
             let is_late = begun.elapsed().as_millis() > Limit::Late.millis(node_timeout).into();
             let own = shared.borrow_mut().server().own_data(is_late);
-            if own.loaded.is_some_and(|loaded| loaded < self.remarks.promised) {
+            let is_behind = own.loaded.is_some_and(|loaded| loaded < self.remarks.promised);
+            if is_behind {
                 shared.borrow_mut().control.note_old_files();
             }
             let Decision { admission, gap, has_witness, .. } = self.decide(own);
+            if let Some(is_old) = views::joins_at_once(&admission).filter(|_| self.has_view) {
+                shared.borrow_mut().control.views.has_old_files = is_old || is_behind;
+                return Ok(());
+            }
             if let (Admission::Join, Some(journal)) = (&admission, &missing) {
                 shared.borrow_mut().server().join_without(journal);
             }

@@ -5,12 +5,12 @@
 //!
 //! **No message changes the data or the replication stream in the middle of a script.** Such a
 //! message waits on its connection, together with those behind it. To the protocol this is a slow
-//! connection. A call of a hand-over is dropped instead, because its sender repeats it.
+//! connection. A call about a hand-over or a view is dropped instead, because its sender repeats it.
 
 use std::rc::Rc;
 
 use slotproof_model::migration::JobEffect;
-use slotproof_model::{Body, Effect, Effects, Input, wire};
+use slotproof_model::{Body, Effect, Effects, Input, views, wire};
 
 use super::channel::Channel;
 use super::tasks::{self as bus, Node};
@@ -137,7 +137,9 @@ impl Cluster {
         let mut core = self.core.clone();
         core.step(&self.config, input, &server.data.dbs[0], &mut out);
         let of_jobs = core.take_job_effects().into_iter().map(|effect| match effect {
-            JobEffect::Call { .. } => Disturbance::None,
+            JobEffect::Call { .. } | JobEffect::View(views::Effect::Call(..) | views::Effect::Log(_)) => {
+                Disturbance::None
+            }
             // The keys of a job are those of other slots than the script's.
             _ => Disturbance::Stream,
         });

@@ -70,6 +70,12 @@ impl Cluster {
 
     /// Returns why a hand-over can't rely on the replicas of this master.
     pub(super) fn obstacle(&self, server: &Server<'_>, need: Option<Need>) -> Option<Obstacle> {
+        if self.core.is_choosing_view() {
+            return Some(Obstacle {
+                reason: "The members of this shard are changing".into(),
+                may_pass: true,
+            });
+        }
         let mut readers = feeds(server.control).filter_map(|(session, _)| session.node);
         if let Some(id) = readers.find(|id| self.own_replicas().all(|peer| peer.id != *id)) {
             // It could be elected, and the terms would not name it.
@@ -109,7 +115,7 @@ impl Cluster {
     }
 
     /// Returns why this node can't save a record.
-    pub(super) fn config_fault(&self) -> Option<String> {
+    pub(in crate::cluster) fn config_fault(&self) -> Option<String> {
         self.unsaved.as_ref().map(|why| format!("The cluster config file can't be saved: {why}"))
     }
 

@@ -39,7 +39,11 @@ impl Host for FromScripts {
     }
 
     fn set_destinations(&self, file: bool, replicas: bool) {
-        with_server(|server| server.control.propagation.restrict(file, replicas));
+        with_server(|server| {
+            // Each member of a linearizable shard needs each write.
+            let all = server.control.commit.gate.has_view();
+            server.control.propagation.restrict(file || all, replicas || all);
+        });
     }
 
     fn log(&self, level: Level, text: &[u8]) {

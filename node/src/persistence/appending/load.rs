@@ -12,6 +12,7 @@ use slotproof_model::shard::{Event, FilePlace, Origin};
 use tokio::task::spawn_local;
 
 use super::groups::Target;
+use super::name::forget_name;
 use super::rewrite::remove_history;
 use super::{Control, Server, State};
 use crate::config::key;
@@ -454,6 +455,8 @@ impl Server<'_> {
         let directory = self.control.aof.directory(&self.control.config);
         let mut manifest = self.control.aof.manifest.clone();
         if manifest.is_empty() {
+            forget_name(&directory)
+                .map_err(|e| format!("Can't remove the name of a lost AOF: {}", reason(&e)))?;
             let as_rdb = self.control.config.yes(key::AOF_USE_RDB_PREAMBLE);
             let base = manifest.replace_base(&directory.file, as_rdb, 0);
             let (name, path) = (base.text(), directory.path_of(&base.name));

@@ -16,6 +16,7 @@
 mod barrier;
 mod groups;
 mod load;
+mod name;
 mod requests;
 mod rewrite;
 mod write;
@@ -297,6 +298,11 @@ impl Aof {
     /// Has the file end with its current place in the history, if this server marks that.
     pub(crate) fn renew_mark(&mut self) {
         self.needs_mark = true;
+        self.ring.notify_one();
+    }
+
+    /// Lets the task that writes the file look for output that may be sent.
+    pub(crate) fn wake(&self) {
         self.ring.notify_one();
     }
 

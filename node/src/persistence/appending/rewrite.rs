@@ -141,7 +141,7 @@ impl Call<'_> {
 }
 
 impl Server<'_> {
-    fn begin_aof(&mut self, in_exec: bool) -> bool {
+    pub(super) fn begin_aof(&mut self, in_exec: bool) -> bool {
         if !in_exec {
             // Writes that are left from the last time are written first.
             self.finish_writing();

@@ -79,6 +79,13 @@ impl Server<'_> {
         }
     }
 
+    /// Begins to write the gathered writes now, because a master waits for them.
+    pub(crate) fn write_without_delay(&mut self) {
+        if self.control.aof.unwritten() > 0 && self.go_on_writing() {
+            self.control.aof.wake();
+        }
+    }
+
     fn next_aof_work(&mut self) -> Option<Work> {
         self.gather_mark();
         let no_fsync = self.spares_fsync();
@@ -254,6 +261,8 @@ impl Server<'_> {
         let state = (self.control.aof.is_on(), self.control.aof.facts().durable());
         if std::mem::replace(&mut self.control.aof.announced, state) != state {
             self.announce_durable();
+        } else if self.control.views.is_unconfirmed {
+            self.control.wake_master_link();
         }
     }
 

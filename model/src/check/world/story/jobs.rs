@@ -158,6 +158,7 @@ impl World {
                 format!("SETTLED ({})", tell_outcome(*outcome))
             }
             ReplicaEntry::Notice(Notice::Copied(_)) => "COPIED".into(),
+            ReplicaEntry::Notice(Notice::View { .. }) => "VIEW".into(),
             ReplicaEntry::Notice(Notice::Task(task)) => format!("ASM-TASK ({})", tell_task(task)),
         }
     }

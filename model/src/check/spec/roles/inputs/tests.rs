@@ -23,12 +23,13 @@ fn the_searches_have_each_kind_of_input() {
     let clusters = RoleSearch::all().into_iter().map(|search| Cluster::new(search, None));
     let all = clusters.flat_map(|cluster| letters(&cluster, &courses(&cluster, 1)).0);
     let inputs = &format!("{:?}", all.map(|letter| letter.given).collect::<Vec<_>>());
-    assert_eq!(missing::<JobInput>(inputs, "Job("), "");
+    // These nodes have no views. The worlds of `check::views` give them.
+    assert_eq!(missing::<JobInput>(inputs, "Job("), "View");
     assert_eq!(missing::<Call>(inputs, "call: "), "");
     assert_eq!(missing::<Message>(inputs, "message: "), "");
     assert_eq!(missing::<JobTimer>(inputs, "timer: "), "");
     // Only Redis 8 has tasks.
-    assert_eq!(missing::<Notice>(inputs, "FromMaster("), "Task");
+    assert_eq!(missing::<Notice>(inputs, "FromMaster("), "Task View");
     // The duties try MIGRATESLOTS. The theorem excludes FORCE and FORGET, and the nodes are fixed.
     assert_eq!(missing::<JobCommand>(inputs, "command: "), "MigrateSlots DecideAlone");
     assert_eq!(missing::<Command>(inputs, "command: "), "Meet BadSetSlot Forget");

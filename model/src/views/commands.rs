@@ -1,0 +1,242 @@
+//! What an operator may do at a node of a linearizable shard.
+
+use super::state::Inquiry;
+use super::view::{Stamp, View};
+use super::vocabulary::{Call, Input, Resignation};
+use crate::config::{Config, Keyspace};
+use crate::effect::{Effect, Effects, Reply};
+use crate::input::Dice;
+use crate::migration::{Outcome, Role};
+use crate::note::Note;
+use crate::protocol::command::{Command, Failover, SetSlot};
+use crate::protocol::step::StepContext;
+use crate::state::NodeState;
+use crate::types::id::NodeId;
+use crate::types::slot::{Slot, SlotSet};
+
+const KEY_BY_KEY: &str = "A linearizable shard moves no slot key by key, because a crash could bring deleted keys \
+    back. Use `slotproof cluster reshard`, or CLUSTER MIGRATESLOTS";
+
+/// A TAKEOVER raises the bits of a view's number from this one on, so it is above all that ballots have chosen.
+const TAKEOVERS: u32 = 48;
+
+impl NodeState {
+    /// Whether a command takes me out of my shard.
+    fn leaves_with(&self, command: &Command) -> bool {
+        match command {
+            Command::Replicate(master) => {
+                master.as_ref().ok().copied() != self.myself().master || self.is_master()
+            }
+            command => matches!(command, Command::Reset { .. }),
+        }
+    }
+
+    /// Returns what the ordinary rules answer to a command.
+    fn ordinary_reply(&self, command: &Command, config: &Config, keys: &dyn Keyspace) -> Reply {
+        let mut plain = Self { views: None, ..self.clone() };
+        plain.command(
+            command.clone(),
+            Dice::Least,
+            &mut StepContext { config, keys, out: &mut Effects::new() },
+        )
+    }
+
+    /// Returns an input if a command has to wait. The shell gives it at each cron, for a limited time. After
+    /// that the command says why it is refused.
+    #[doc(hidden)]
+    pub fn view_input_before(
+        &self,
+        command: &Command,
+        config: &Config,
+        keys: &dyn Keyspace,
+    ) -> Option<Input> {
+        let (views, view) = (self.views.as_ref()?, self.shard_view()?);
+        if *command == Command::Failover(Failover::Takeover) && self.may_take_over().is_ok() {
+            let may_answer = |id: &NodeId| {
+                self.status_of(id).is_some() || view.voters.contains(id) || self.view_of(*id).is_some()
+            };
+            let has_heard = |it: &Inquiry| {
+                self.others().iter().all(|id| it.heard.contains(id) || !self.reaches(id) || !may_answer(id))
+            };
+            let is_ready =
+                views.inquiry.as_ref().is_some_and(has_heard) && (views.copy != 0 || !views.is_wanted);
+            return (!is_ready).then_some(Input::AsksForOwners(true));
+        }
+        let waits = self.leaves_with(command) && self.is_member() && !self.is_sole_member();
+        (waits && self.ordinary_reply(command, config, keys) == Reply::Ok)
+            .then_some(Input::Resigns(Some(Resignation::Leaves)))
+    }
+
+    /// Refuses a command, executes it, or prepares for its ordinary rules and returns `None`.
+    pub(crate) fn command_in_view(
+        &mut self,
+        command: &Command,
+        cx: &mut StepContext<'_>,
+    ) -> Option<Result<(), Box<str>>> {
+        self.views.as_ref()?;
+        let (is_in_shard, me) = (self.shard_view().is_some(), Ok(self.me));
+        let takes = |slots: &[Slot]| slots.iter().any(|slot| self.has_consented_for(*slot));
+        let is_mine = |slot: &Slot| self.myself().slots.contains(*slot);
+        let why = match command {
+            Command::SetSlot { slots, action: SetSlot::Node(owner) } if is_in_shard => {
+                slots.iter().any(|slot| is_mine(slot) != (*owner == me)).then_some(KEY_BY_KEY)?
+            }
+            Command::SetSlot { action: SetSlot::Stable, .. } => return None,
+            Command::SetSlot { .. } if is_in_shard => KEY_BY_KEY,
+            Command::SetSlot { slots, .. } if takes(slots) => KEY_BY_KEY,
+            Command::AddSlots(list) if takes(&list.slots) => "These slots may belong to a linearizable shard",
+            Command::Failover(Failover::Takeover) if is_in_shard => return Some(self.take_shard_over(cx)),
+            Command::Failover(Failover::Takeover) => {
+                // The founder may be dead, and would never withdraw.
+                let master = self.myself().master;
+                self.views_mut().consents.retain(|_, (founder, _)| Some(*founder) != master);
+                return None;
+            }
+            Command::Failover(_) if self.is_outside_view() && !self.is_master() => {
+                "This replica is no member of its shard, so it may lack acknowledged writes. Wait until CLUSTER INFO \
+                 shows cluster_view_ready:1, or accept a loss with CLUSTER FAILOVER TAKEOVER"
+            }
+            Command::Failover(_) if self.resigns_from().is_some() && !self.is_master() => {
+                "This replica is leaving its shard"
+            }
+            Command::Reset { .. } | Command::Replicate(_) if self.leaves_with(command) => {
+                return self.leave_for(command, cx);
+            }
+            _ => return None,
+        };
+        Some(Err(why.into()))
+    }
+
+    /// Leaves my shard for RESET or REPLICATE. A member may have the last copy, so it needs a view without it.
+    fn leave_for(&mut self, command: &Command, cx: &mut StepContext<'_>) -> Option<Result<(), Box<str>>> {
+        if let Reply::Error(why) = self.ordinary_reply(command, cx.config, cx.keys) {
+            return Some(Err(why));
+        }
+        if let Some(view) = self.shard_view().filter(|_| self.is_sole_member()) {
+            // It has no key, and is its own only voter.
+            let stamp = Stamp { number: view.stamp.number.saturating_add(1), ..view.stamp };
+            self.announce_view(View { stamp, is_last: true, ..view.clone() }, cx);
+        } else if self.is_member() {
+            return Some(Err(
+                "This node may have the last copy of its shard, and the voters have not chosen a view \
+                             without it. Start the other nodes of the cluster, and try again"
+                    .into(),
+            ));
+        }
+        self.leave_shard();
+        if *command == (Command::Reset { hard: true }) {
+            // The votes are those of my old name.
+            let views = self.views_mut();
+            views.records.clear();
+            views.consents.clear();
+        }
+        None
+    }
+
+    fn may_take_over(&self) -> Result<(), Box<str>> {
+        match self.is_master() && self.stop().is_none() {
+            true => Err("You should send CLUSTER FAILOVER to a replica".into()),
+            false => Ok(()),
+        }
+    }
+
+    pub(super) fn ask_for_owners(&mut self, goes_on: bool) {
+        let (Some(shard), elsewhere) = (self.views_mut().shard, SlotSet::new(self.slot_count())) else {
+            return;
+        };
+        let inquiry = &mut self.views_mut().inquiry;
+        if !goes_on {
+            *inquiry = None;
+            return;
+        }
+        let heard =
+            inquiry.get_or_insert(Inquiry { heard: Default::default(), number: 0, elsewhere }).heard.clone();
+        for id in self.others().into_iter().filter(|id| !heard.contains(id)) {
+            self.call_about_view(id, Call::AskOwners(shard));
+        }
+    }
+
+    /// Returns the slots that may belong to other shards than this one, by my copy, my records and my table.
+    fn slots_outside(&self, shard: u64) -> SlotSet {
+        let mut slots = SlotSet::new(self.slot_count());
+        let Some(views) = &self.views else { return slots };
+        let masters = views
+            .live()
+            .filter(|view| view.stamp.shard != shard)
+            .filter_map(|view| self.peer(&view.master.node));
+        let is_ours = views.shard == Some(shard);
+        let side = if is_ours { Role::Source } else { Role::Target };
+        // A move in doubt counts, because the other shard may have learned that it is decided.
+        let moves = self
+            .handovers()
+            .iter()
+            .filter(|it| it.is_open() && it.side() == Some(side) && it.outcome() != Some(Outcome::Stayed));
+        let sets = masters.map(|peer| &peer.slots).chain(moves.map(|it| &it.terms().slots));
+        for slot in sets.chain(views.slots.iter().filter(|_| !is_ours)).flat_map(SlotSet::iter) {
+            slots.insert(slot);
+        }
+        slots
+    }
+
+    pub(super) fn tell_owners(&self, shard: u64) -> Call {
+        let record = self.views.as_ref().and_then(|views| views.records.get(&shard));
+        let of = record.map_or(Stamp { shard, number: 0 }, |record| record.view.stamp);
+        Call::Owners { of, elsewhere: self.slots_outside(shard) }
+    }
+
+    pub(super) fn read_owners(&mut self, from: NodeId, of: Stamp, elsewhere: &SlotSet) {
+        let Ok(elsewhere) = self.own_sized(elsewhere) else { return };
+        let views = self.views_mut();
+        if let Some(inquiry) = views.inquiry.as_mut().filter(|_| views.shard == Some(of.shard)) {
+            inquiry.heard.insert(from);
+            inquiry.number = inquiry.number.max(of.number);
+            elsewhere.iter().for_each(|slot| _ = inquiry.elsewhere.insert(slot));
+        }
+    }
+
+    /// TAKEOVER makes me the sole member without a ballot, which accepts that writes may be lost. I take no slot
+    /// that another shard may have, so I need the answers of each other shard or of most nodes.
+    fn take_shard_over(&mut self, cx: &mut StepContext<'_>) -> Result<(), Box<str>> {
+        self.may_take_over()?;
+        let inquiry = self.views_mut().inquiry.take();
+        let (Some(views), Some(view)) = (self.views.as_deref(), self.shard_view()) else { return Ok(()) };
+        let Some(Inquiry { heard, number, elsewhere }) = inquiry else {
+            return Err(
+                "TAKEOVER has to ask the other nodes, so it can't run in a transaction or a script".into()
+            );
+        };
+        if views.copy == 0 {
+            return Err("This node needs cluster-linearizable yes, and a complete append-only file".into());
+        }
+        let has_answered = |master: &NodeId| heard.iter().any(|id| self.top_master(id) == *master);
+        let masters = views.live().filter(|it| it.stamp.shard != view.stamp.shard).map(|it| it.master.node);
+        let silent = masters.filter(|id| self.peer(id).is_some()).find(|id| !has_answered(id));
+        if let Some(id) = silent.filter(|_| 2 * (heard.len() + 1) <= self.others().len() + 1) {
+            return Err(format!(
+                "No node of the shard of {id} answers, and slots may have moved there. Start one of them, or forget them"
+            )
+            .into());
+        }
+        let of_table = self.peer(&view.master.node).map(|peer| &peer.slots);
+        let mut slots = SlotSet::new(self.slot_count());
+        let has_left = |slot: &Slot| elsewhere.contains(*slot) && !mistake!(views, TakeoverKeepsMovedSlots);
+        for slot in
+            of_table.into_iter().chain(&views.slots).flat_map(SlotSet::iter).filter(|slot| !has_left(slot))
+        {
+            slots.insert(slot);
+        }
+        // Bits of my name tell two takeovers from one view apart.
+        let tag = u64::from(crate::crc16(self.me.as_bytes())) << (TAKEOVERS - 16);
+        let number = ((number.max(view.stamp.number) >> TAKEOVERS) + 1)
+            .checked_mul(1 << TAKEOVERS)
+            .map(|it| it | tag | 1);
+        let (Some(number), Some(epoch)) = (number, self.max_epoch().max(view.epoch).next()) else {
+            return Err("There is no greater view".into());
+        };
+        let view = View::alone(Stamp { number, ..view.stamp }, epoch, self.own_copy());
+        cx.out.push(Effect::Log(Note::TakesOver));
+        self.views_mut().slots = Some(slots);
+        self.announce_view(view, cx);
+        Ok(())
+    }
+}

@@ -1,0 +1,53 @@
+//! Seeded faults of the linearizable shard. The checker shows that it finds each of them.
+
+/// One broken rule.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
+#[non_exhaustive]
+pub enum Mistake {
+    /// A read counts the last mark, and writes none of its own.
+    ReadHasNoMark,
+    /// The reply to a read is not held.
+    ReadsSkipGate,
+    /// A master sends its held replies when it is deposed.
+    DeposedMasterAnswers,
+    /// A master reports an expired key as missing, and has not deleted it.
+    ExpiryStaysHidden,
+    /// A master answers before its own file has the write.
+    SkipsOwnFile,
+    /// A replica confirms what its file does not have yet.
+    ConfirmsBeforeFile,
+    /// A node confirms without fsync, although nodes.conf has no boot id.
+    ConfirmsWithoutBootId,
+    /// A master counts the confirmation of another view.
+    CountsOtherView,
+    /// A member confirms after it has promised a ballot.
+    ConfirmsAfterPromise,
+    /// A replica stands although it is no member.
+    OutsiderStands,
+    /// A master adds a copy that has not confirmed the beginning of the ballot.
+    AddsLaggingCopy,
+    /// A leader proposes its own view although a voter has accepted another.
+    IgnoresAccepted,
+    /// Half of the voters are a quorum, whoever they are.
+    HalfIsQuorum,
+    /// A copy keeps its name through a power failure.
+    NameSurvivesPowerLoss,
+    /// A copy keeps its name while a dump replaces it.
+    NameSurvivesDump,
+    /// A member loads a dump.
+    MemberLoadsDump,
+    /// A restarted master does not resign.
+    RestartedMasterStays,
+    /// A new master takes the slots of its table, and not those of its copy.
+    TakesSlotsOfTable,
+    /// A source freezes, or a target proposes the move, before the terms have passed its gate.
+    TermsSkipGate,
+    /// A master opens the record of a hand-over after it has promised a ballot.
+    RecordOpensInBallot,
+    /// A ballot that begins with an open record adds a member.
+    AddsMemberBesideRecord,
+    /// A node that has consented to a first view takes the slots in an election.
+    ElectedAfterConsent,
+    /// TAKEOVER keeps the slots that other nodes report as moved.
+    TakeoverKeepsMovedSlots,
+}

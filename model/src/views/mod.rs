@@ -1,0 +1,63 @@
+//! Linearizable shards (`cluster-linearizable`). `docs/design/views.md` explains the rules, and why they are safe.
+//!
+//! A *copy* is the data of one node, under a random name. The *view* of a shard names the copies that have
+//! each acknowledged write, and the master among them. Voters choose the next view.
+//!
+//! | file | what it holds |
+//! |---|---|
+//! | `view.rs`, `state.rs`, `vocabulary.rs`, `text.rs` | what a node saves, gets and sends |
+//! | `gate.rs` | when a reply may leave, and what a replica confirms |
+//! | `ballots.rs`, `voters.rs` | the choice of the next view |
+//! | `roles.rs` | a view gives a node its role, and a copy has its own slots |
+//! | `status.rs`, `first.rs` | how views spread, and how a shard gets its first one |
+//! | `guards.rs`, `commands.rs` | what the bus, hand-overs and operators may do |
+//! | `stop.rs`, `info.rs` | why a shard does not serve, and what CLUSTER INFO shows |
+//! | `watch.rs` | when a node leads a ballot. Only progress depends on it |
+//!
+//! The inputs and effects travel with those of the jobs ([`JobInput::View`](crate::migration::JobInput::View)).
+
+/// Whether a seeded fault of these rules is set. `$of` has a field `mistake` under the feature `check`.
+macro_rules! mistake {
+    ($of:expr, $mistake:ident) => {{
+        #[cfg(feature = "check")]
+        {
+            $of.mistake == Some(crate::views::Mistake::$mistake)
+        }
+        #[cfg(not(feature = "check"))]
+        {
+            let _ = &$of;
+            false
+        }
+    }};
+}
+
+mod ballots;
+mod commands;
+mod first;
+mod gate;
+mod guards;
+mod info;
+#[cfg(feature = "check")]
+mod mistake;
+mod roles;
+mod state;
+mod status;
+mod step;
+mod stop;
+mod text;
+mod view;
+mod vocabulary;
+mod voters;
+mod watch;
+
+pub use gate::{Confirmation, Confirmer, Duty, Gate};
+pub use guards::{Files, joins_at_once};
+pub use info::Membership;
+#[cfg(feature = "check")]
+pub use mistake::Mistake;
+pub(crate) use state::Views;
+pub use stop::Stop;
+pub(crate) use text::{parse_slots, slots_text};
+pub use view::{Member, Stamp, View};
+pub use vocabulary::{Call, Effect, Input, Plan, Resignation, Status, Ticket};
+pub use watch::{Facts, Feed, Watch};

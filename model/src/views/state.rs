@@ -1,0 +1,216 @@
+//! What a node remembers of views.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::stop::Stop;
+use super::view::{Member, View};
+use super::vocabulary::{Call, Effect, Plan, Resignation, Status};
+use crate::migration::{JobEffect, JobName};
+use crate::paxos::{Ballots, Lead, Proposal};
+use crate::state::NodeState;
+use crate::state::digest::Hash;
+use crate::state::value::Digested;
+use crate::types::id::{Epoch, NodeId};
+use crate::types::slot::SlotSet;
+
+/// The greatest number of shards of which a node keeps a view.
+pub(super) const MAX_SHARDS: usize = 2048;
+
+/// All that a node remembers of views. A node that has never heard of one has none of this.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub(crate) struct Views {
+    pub(super) is_wanted: bool,
+    /// The name of my copy, or 0. The files have it too.
+    pub(super) copy: u64,
+    /// See [`super::Input::Boot`].
+    pub(super) boot: Option<u32>,
+    /// The shard whose views give me my role.
+    pub(super) shard: Option<u64>,
+    /// The slots of my copy. A replica has them from the stream of its master.
+    pub(super) slots: Option<SlotSet>,
+    pub(super) records: BTreeMap<u64, Record>,
+    /// The first views that I have consented to and not heard of, each with its founder and its slots.
+    pub(super) consents: BTreeMap<u64, (NodeId, SlotSet)>,
+
+    // A restart loses the other fields.
+    pub(super) statuses: BTreeMap<NodeId, Status>,
+    pub(super) resignation: Option<Resignation>,
+    pub(super) standing: Option<Standing>,
+    pub(super) founding: Option<Founding>,
+    pub(super) inquiry: Option<Inquiry>,
+    /// The hand-overs whose terms have passed my gate.
+    pub(super) passed: BTreeSet<JobName>,
+    /// The greatest epoch at which another node claims my slots, while I wait for my gate.
+    pub(super) rival_epoch: Option<Epoch>,
+    /// The master that I follow when I have left my shard.
+    pub(super) next_master: Option<NodeId>,
+    /// Whether my stream lacks my view or my slots.
+    pub(super) is_untold: bool,
+    /// What my routes and my log have.
+    pub(super) stop: Option<Stop>,
+    #[cfg(feature = "check")]
+    #[serde(skip)]
+    pub(crate) mistake: Option<super::Mistake>,
+}
+
+/// The latest view that a node knows of a shard, and its part in the choice of the next one.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub(super) struct Record {
+    pub(super) view: View,
+    pub(super) promised: u64,
+    pub(super) accepted: Option<Proposal<View>>,
+    pub(super) lead: Option<Lead<View>>,
+    pub(super) heard: BTreeSet<NodeId>,
+}
+
+/// My ballot, until I propose a view.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub(super) struct Standing {
+    /// Its `adds` are the replicas that have not caught up yet.
+    pub(super) plan: Plan,
+    /// The offset of my stream at my promise. I have confirmed nothing behind it.
+    pub(super) fence: i64,
+    pub(super) added: Vec<Member>,
+}
+
+/// My attempt at a first view.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub(super) struct Founding {
+    pub(super) shard: u64,
+    pub(super) slots: SlotSet,
+    pub(super) consenting: BTreeSet<NodeId>,
+}
+
+/// What other nodes have told me before a TAKEOVER.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub(super) struct Inquiry {
+    pub(super) heard: BTreeSet<NodeId>,
+    pub(super) number: u64,
+    pub(super) elsewhere: SlotSet,
+}
+
+impl Record {
+    pub(super) fn new(view: View) -> Self {
+        Self { view, promised: 0, accepted: None, lead: None, heard: BTreeSet::new() }
+    }
+
+    pub(super) fn ballots(&mut self) -> Ballots<'_, View> {
+        let Self { promised, accepted, lead, heard, .. } = self;
+        Ballots { promised, accepted, lead, heard }
+    }
+}
+
+impl Views {
+    pub(super) fn own(&self) -> Option<&Record> {
+        self.records.get(&self.shard?)
+    }
+
+    pub(super) fn own_mut(&mut self) -> Option<&mut Record> {
+        self.records.get_mut(&self.shard?)
+    }
+
+    /// Returns the latest views of the shards that have not returned to the ordinary rules.
+    pub(super) fn live(&self) -> impl Iterator<Item = &View> {
+        self.records.values().map(|record| &record.view).filter(|view| !view.is_last)
+    }
+
+    /// Makes my data a copy that no view names.
+    pub(super) fn give_copy_up(&mut self) {
+        (self.copy, self.boot, self.slots, self.standing) = (0, None, None, None);
+        self.own_mut().into_iter().for_each(|record| record.lead = None);
+    }
+}
+
+impl NodeState {
+    pub(super) fn views_mut(&mut self) -> &mut Views {
+        self.views.get_or_insert_default()
+    }
+
+    pub(super) fn own_record(&self) -> Option<&Record> {
+        self.views.as_ref()?.own()
+    }
+
+    /// Returns the latest view that this node knows of its shard, if that is linearizable.
+    #[doc(hidden)]
+    pub fn shard_view(&self) -> Option<&View> {
+        self.own_record().map(|record| &record.view)
+    }
+
+    /// Whether this node has the setting `cluster-linearizable`.
+    #[doc(hidden)]
+    pub fn wants_views(&self) -> bool {
+        self.views.as_ref().is_some_and(|views| views.is_wanted)
+    }
+
+    /// Whether this node has heard of views at all.
+    #[doc(hidden)]
+    pub fn knows_views(&self) -> bool {
+        self.views.is_some()
+    }
+
+    pub(super) fn own_copy(&self) -> Member {
+        Member { node: self.me, copy: self.views.as_ref().map_or(0, |views| views.copy) }
+    }
+
+    /// Whether the copy of this node is a member of the latest view that it knows.
+    #[doc(hidden)]
+    pub fn is_member(&self) -> bool {
+        self.shard_view().is_some_and(|view| view.members().any(|member| member == self.own_copy()))
+    }
+
+    /// Whether my copy is the master of my view.
+    pub(super) fn leads_view(&self) -> bool {
+        self.shard_view().is_some_and(|view| view.master == self.own_copy())
+    }
+
+    pub(super) fn is_sole_member(&self) -> bool {
+        self.leads_view() && self.shard_view().is_some_and(|view| view.replicas.is_empty())
+    }
+
+    /// Returns the view of the linearizable shard that has a copy of this node.
+    pub(super) fn view_of(&self, node: NodeId) -> Option<&View> {
+        self.views.as_ref()?.live().find(|view| view.names(node))
+    }
+
+    /// Whether I know a node, and do not take it for dead.
+    pub(super) fn reaches(&self, node: &NodeId) -> bool {
+        self.peer(node).is_some_and(|peer| !peer.is_pfail() && !peer.is_fail())
+    }
+
+    /// Returns the other nodes of my table.
+    pub(super) fn others(&self) -> Vec<NodeId> {
+        self.peers
+            .iter()
+            .filter(|peer| peer.id != self.me && !peer.in_handshake())
+            .map(|peer| peer.id)
+            .collect()
+    }
+
+    pub(super) fn emit_for_view(&mut self, effect: Effect) {
+        self.emit(JobEffect::View(effect));
+    }
+
+    pub(super) fn call_about_view(&mut self, to: NodeId, call: Call) {
+        if to != self.me && self.peer(&to).is_some() {
+            self.emit_for_view(Effect::Call(to, call));
+        }
+    }
+
+    pub(super) fn log_about_view(&mut self, line: String) {
+        self.emit_for_view(Effect::Log(line.into()));
+    }
+}
+
+impl Digested for Box<Views> {
+    fn add_to(&self, h: &mut Hash) {
+        Box::<str>::from(self.to_string()).add_to(h);
+        (self.resignation.map(|it| it as u8), self.own().map(|it| it.lead.is_some())).add_to(h);
+        (self.standing.is_some(), self.founding.as_ref().map(|it| it.shard)).add_to(h);
+        (self.rival_epoch, self.next_master).add_to(h);
+    }
+}

@@ -1,0 +1,105 @@
+//! Why a shard does not serve, in the words of its error, its log and the audit.
+
+use core::fmt;
+
+use super::view::View;
+use super::vocabulary::Resignation;
+use crate::state::NodeState;
+use crate::types::id::NodeId;
+
+/// The reason for which a shard answers no request for keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub enum Stop {
+    /// This master waits for its successor.
+    Resigned(Resignation),
+    /// This master has lost its copy, or does not know the node that has replaced it. A member is left.
+    Replaced,
+    /// No member runs. This one is down, and may come back with its copy.
+    MemberDown(NodeId),
+    /// Each member has lost its copy or was forgotten. The value is the last master.
+    NoMember(NodeId),
+    /// A member is down, and too few voters are within reach to go on without it.
+    NoQuorum,
+}
+
+impl Stop {
+    /// Returns a word for programs.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Resigned(Resignation::Files) => "files",
+            Self::Resigned(_) | Self::Replaced => "failover",
+            Self::MemberDown(_) => "member-down",
+            Self::NoMember(_) => "no-member",
+            Self::NoQuorum => "no-quorum",
+        }
+    }
+}
+
+impl fmt::Display for Stop {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        const ACCEPT: &str =
+            "To accept a loss, send CLUSTER FAILOVER TAKEOVER to the node of the shard with the best data";
+        match self {
+            Self::Resigned(Resignation::Restarted) => f.write_str("This master has restarted, and waits for a replica to take over"),
+            Self::Resigned(Resignation::Leaves) | Self::Replaced => f.write_str("This master waits for a replica to take over"),
+            Self::Resigned(Resignation::Files) => f.write_str("This master can't write its files. Free or repair its disk"),
+            Self::MemberDown(id) => write!(f, "A shard has stopped, because only node {id} has all its acknowledged writes. Start that node. {ACCEPT}"),
+            Self::NoMember(id) => write!(f, "The shard of {id} has stopped, because each of its copies may lack acknowledged writes. {ACCEPT}"),
+            Self::NoQuorum => f.write_str(
+                "This shard has stopped, because a member and most other nodes are out of reach. Start them. If they are \
+                 gone forever, send CLUSTER FAILOVER TAKEOVER to one node of the shard",
+            ),
+        }
+    }
+}
+
+impl NodeState {
+    /// Returns why the shard of this node does not serve, as far as it can tell.
+    #[doc(hidden)]
+    pub fn stop(&self) -> Option<Stop> {
+        let (views, view) = (self.views.as_ref()?, self.shard_view()?);
+        let is_stuck = || self.is_choosing_view() || view.members().any(|member| !self.reaches(&member.node));
+        if let Some(stop) = self.lack_of_members(view).filter(|_| !self.is_member()) {
+            return Some(stop);
+        }
+        match views.resignation.filter(|_| self.is_master()) {
+            _ if !view.is_quorum(|id| self.reaches(id))
+                && (is_stuck() || self.is_master() && views.resignation.is_some()) =>
+            {
+                Some(Stop::NoQuorum)
+            }
+            Some(why) => Some(Stop::Resigned(why)),
+            None => self.has_lost_view().then_some(Stop::Replaced),
+        }
+    }
+
+    /// Returns why no member of a view can serve. A master that has resigned may still have its copy.
+    fn lack_of_members(&self, view: &View) -> Option<Stop> {
+        let has_copy =
+            |id: &NodeId| *id != self.me && self.peer(id).is_some() && !self.has_lost_copy(id, view.stamp);
+        let left: Vec<NodeId> = view.members().map(|member| member.node).filter(has_copy).collect();
+        match left.first() {
+            None => Some(Stop::NoMember(view.master.node)),
+            Some(id) => (!left.iter().any(|id| self.reaches(id))).then_some(Stop::MemberDown(*id)),
+        }
+    }
+
+    /// Returns what a client is told while the cluster is down, and whether my own slots are stopped.
+    pub(crate) fn stop_for_clients(&self) -> Option<(Stop, bool)> {
+        Some((self.views.as_ref()?.stop?, self.is_master() && self.stop().is_some()))
+    }
+
+    /// Brings the routes and the log up to date with the reason for which my shard, or else another, has stopped.
+    pub(super) fn note_stop(&mut self) {
+        let Some(views) = &self.views else { return };
+        let has_slots = |view: &&View| self.peer(&view.master.node).is_some_and(|peer| peer.slot_count > 0);
+        let foreign = views.live().filter(|view| Some(view.stamp.shard) != views.shard).filter(has_slots);
+        let stop = self.stop().or_else(|| { foreign }.find_map(|view| self.lack_of_members(view)));
+        if core::mem::replace(&mut self.views_mut().stop, stop) != stop {
+            self.routes_changed();
+            stop.into_iter().for_each(|stop| self.log_about_view(format!("{stop}.")));
+        }
+    }
+}

@@ -1,0 +1,217 @@
+//! The shell of the [views](slotproof_model::views) of a linearizable shard: it gives them their time, and tells
+//! them of the files and the replicas.
+
+use std::rc::Rc;
+
+use slotproof_model::migration::JobInput;
+use slotproof_model::pace::CRON_MS;
+use slotproof_model::views::{Effect, Facts, Feed, Files, Input, Watch};
+use slotproof_model::{Command, NodeState};
+use tokio::task::spawn_local;
+
+use super::bus::clocks::Millis;
+use super::bus::tasks::{CRON, Node};
+use super::{Cluster, cannot_save, roll};
+use crate::config::{StartError, key};
+use crate::disk::boot_number;
+use crate::engine::{Close, Control, Place, Server, Shared};
+
+/// A command that waits asks again in each cron. After this time without that, its client has gone.
+const WISH_MS: Millis = 5 * CRON_MS;
+/// The time between two attempts to store a name.
+const NAMING_MS: Millis = 1000;
+
+/// What the shell keeps for the views.
+#[derive(Debug, Default)]
+pub(super) struct Watching {
+    watch: Watch,
+    /// The input that takes back what a waiting command or a shutdown has asked for, and when it is due.
+    wish: Option<(Input, Millis)>,
+    /// The client of that command, and since when it has waited.
+    asker: Option<(u64, Millis)>,
+    /// The oldest mark for which output waits, and for how long it has done so while this node ran.
+    held: Option<(u64, Millis)>,
+    looked: Millis,
+    next_naming: Millis,
+}
+
+/// Lets a start without the directives go on with the views that nodes.conf has.
+pub(super) fn keep_settings(core: &NodeState, control: &mut Control) -> Result<(), StartError> {
+    let config = &mut control.config;
+    if core.wants_views() && !config.yes(key::CLUSTER_LINEARIZABLE) {
+        config.put(key::CLUSTER_LINEARIZABLE, b"yes");
+        control.log.notice("cluster-linearizable stays on, until CONFIG SET turns it off at all nodes.");
+    }
+    if core.has_named_copy() {
+        config.put(key::APPENDONLY, b"yes");
+    }
+    config.refusal_of_views().map_or(Ok(()), |why| Err(StartError(why.into())))
+}
+
+/// Tells the core what the start has loaded, and starts the task of the views.
+pub(super) fn start(shared: &Shared, node: &Node, server: &mut Server<'_>) -> Result<(), String> {
+    let mut cluster = node.borrow_mut();
+    if cluster.core.has_named_copy() || cluster.core.shard_view().is_some() {
+        let (copy, are_old) = (server.loaded_name().unwrap_or(0), server.control.views.has_old_files);
+        cluster.view_input(server, Input::Started(Files { copy, boot: boot_number(), are_old }));
+    }
+    cluster.follow_setting(server)?;
+    cluster.unsaved.as_deref().map_or(Ok(()), |why| Err(cannot_save(why)))?;
+    spawn_local(run(Rc::clone(shared), Rc::clone(node)));
+    Ok(())
+}
+
+async fn run(shared: Shared, node: Node) {
+    let wake = Rc::clone(&shared.borrow().control.views.wake);
+    loop {
+        let knows_views = node.borrow().core.knows_views();
+        match knows_views {
+            true => drop(tokio::time::timeout(CRON, wake.notified()).await),
+            false => wake.notified().await,
+        }
+        let mut engine = shared.borrow_mut();
+        let mut server = engine.server();
+        server.tick();
+        node.borrow_mut().look_at_views(&mut server);
+    }
+}
+
+impl Cluster {
+    pub(super) fn view_input(&mut self, server: &mut Server<'_>, input: Input) {
+        if let Some(end) = input.withdrawal() {
+            self.watching.wish = Some((end, self.now() + WISH_MS));
+        }
+        self.job_input(server, JobInput::View(input));
+    }
+
+    pub(super) fn view_effect(&mut self, server: &mut Server<'_>, effect: Effect) {
+        match effect {
+            Effect::Call(to, call) => self.send_call(to, call.body()),
+            Effect::AwaitGate(ticket) => server.control.await_gate(ticket),
+            Effect::Log(line) => self.log.notice(&line),
+        }
+    }
+
+    /// Gives the gate what the core has decided.
+    pub(super) fn pass_duty_on(&mut self, server: &mut Server<'_>) {
+        if self.core.knows_views() {
+            server.control.set_duty(self.core.duty(self.unsaved.is_none()));
+            let views = &mut server.control.views;
+            if !std::mem::replace(&mut views.is_urgent, Watch::is_urgent(&self.core)) && views.is_urgent {
+                views.wake.notify_one();
+            }
+        }
+    }
+
+    /// Tells the core the value of `cluster-linearizable`.
+    pub(super) fn follow_setting(&mut self, server: &mut Server<'_>) -> Result<(), String> {
+        let is_wanted = server.control.config.yes(key::CLUSTER_LINEARIZABLE);
+        if is_wanted && !server.require_aof() {
+            return Err("cluster-linearizable can't turn the append-only file on. Check server logs.".into());
+        }
+        if is_wanted != self.core.wants_views() {
+            self.view_input(server, Input::Wanted(is_wanted));
+            server.control.views.wake.notify_one();
+        }
+        match self.config_fault().filter(|_| is_wanted != self.core.wants_views()) {
+            Some(why) => Err(why),
+            None => Ok(()),
+        }
+    }
+
+    /// Whether a client's command waits for a view, or for what other nodes know. It does so until they
+    /// count as failed.
+    pub(super) fn awaits_view(&mut self, server: &mut Server<'_>, client: Place, command: &Command) -> bool {
+        let (now, id) = (self.now(), server.control.clients[client].id);
+        let since = self.watching.asker.take_if(|(asker, _)| *asker == id).map_or(now, |(_, since)| since);
+        let input = self.core.view_input_before(command, &self.config, &server.data.dbs[0]);
+        let Some(input) = input.filter(|_| now - since <= self.node_timeout + WISH_MS) else { return false };
+        self.watching.asker.get_or_insert((id, since));
+        self.view_input(server, input);
+        true
+    }
+
+    /// Lets the next start know that no write is without its fsync.
+    pub(super) fn end_views(&mut self, server: &mut Server<'_>) {
+        if self.core.has_named_copy() && server.make_aof_durable() {
+            self.view_input(server, Input::Boot(None));
+        }
+    }
+
+    fn look_at_views(&mut self, server: &mut Server<'_>) {
+        let now = self.now();
+        self.pass_duty_on(server);
+        for ticket in server.control.take_passed_tickets() {
+            self.view_input(server, Input::Passed(ticket));
+        }
+        if let Some((end, _)) =
+            self.watching.wish.take_if(|(_, due)| *due < now && !server.control.is_ending())
+        {
+            self.watching.asker = None;
+            self.view_input(server, end);
+        }
+        self.watch_held_output(server.control, now);
+        // The stream must have all writes, because a ballot begins at its offset.
+        server.hand_over();
+        let feeds = feeds(server);
+        if Watch::needs_name(&self.core, &self.facts(server, &feeds)) && now >= self.watching.next_naming {
+            self.name_copy(server);
+        }
+        let facts = self.facts(server, &feeds);
+        for input in self.watching.watch.look(&self.core, &self.config, &facts) {
+            self.job_input(server, JobInput::View(input));
+        }
+    }
+
+    fn facts<'a>(&self, server: &'a Server<'_>, feeds: &'a [Feed]) -> Facts<'a> {
+        let control = &*server.control;
+        Facts {
+            now: self.now(),
+            node_timeout_ms: self.node_timeout,
+            random: roll() as u64,
+            boot: boot_number(),
+            log: (control.aof.facts(), control.aof.last_group()),
+            syncs_each_write: server.syncs_each_write(),
+            is_saved: self.unsaved.is_none(),
+            lacks_write: control.replication.lineage().lacks_write(),
+            is_replaced: control.is_replacing_data(),
+            offset: control.replication_offset(),
+            has_confirmed_all: !control.views.is_unconfirmed,
+            gate: &control.commit.gate,
+            feeds,
+        }
+    }
+
+    fn name_copy(&mut self, server: &mut Server<'_>) {
+        let copy = (roll() as u64).max(1);
+        match server.name_aof(copy) {
+            Ok(()) => self.view_input(server, Input::Named(copy)),
+            Err(e) => self.log.warning(&format!("Can't store the name of the append-only file: {e}")),
+        }
+        if !self.core.has_named_copy() {
+            self.watching.next_naming = self.now() + NAMING_MS;
+        }
+    }
+
+    /// Closes the connections that have waited for longer than a failover takes, so that their clients look
+    /// for another master.
+    fn watch_held_output(&mut self, control: &mut Control, now: Millis) {
+        let passed = (now - std::mem::replace(&mut self.watching.looked, now)).min(2 * CRON_MS);
+        let waited =
+            |mark| self.watching.held.filter(|(before, _)| *before == mark).map_or(0, |(_, ms)| ms + passed);
+        self.watching.held = control.oldest_held_mark().map(|mark| (mark, waited(mark)));
+        if self.watching.held.take_if(|(_, ms)| *ms > Watch::longest_hold_ms(self.node_timeout)).is_some() {
+            control.close_held_connections("the members of my shard do not confirm them");
+        }
+    }
+}
+
+/// Returns the nodes that read the stream of this one.
+fn feeds(server: &Server<'_>) -> Vec<Feed> {
+    let open = server.control.replicas().filter(|(session, _)| session.close == Close::Open);
+    open.filter_map(|(session, replica)| {
+        let silent_ms = (server.data.now_ms - replica.heard_ms).max(0).unsigned_abs();
+        Some(Feed { node: session.node?, is_online: replica.is_online(), silent_ms })
+    })
+    .collect()
+}
