@@ -36,5 +36,6 @@ mod times;
 pub(crate) mod torture;
 mod torture_commands;
 mod torture_handovers;
+mod torture_linearizable;
 mod torture_movers;
 mod url;

@@ -45,6 +45,8 @@ pub struct Node {
     /// The thread that writes the trace of the process to its file.
     tracer: Option<JoinHandle<io::Result<u64>>>,
     lives: u32,
+    /// The boot id that its next process sees in the place of that of the machine.
+    pub(crate) boot_id: Option<u32>,
     /// A time just before its latest process started.
     pub(crate) started: Instant,
 }
@@ -136,6 +138,7 @@ impl Cluster {
             process: None,
             tracer: None,
             lives: 0,
+            boot_id: None,
             started: Instant::now(),
         })
     }
@@ -298,6 +301,7 @@ impl Node {
             &self.dir.to_string_lossy(),
         ]);
         command.args(&self.extra).stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
+        command.envs(self.boot_id.map(|id| ("SLOTPROOF_BOOT_ID", format!("{id:08x}"))));
         let mut trace = None;
         if self.extra.last().is_some_and(|option| option == "--trace") {
             // The node writes to a pipe, so that a full disk does not end its trace.
@@ -325,7 +329,8 @@ impl Node {
     }
 
     /// Returns what its latest process has written to its log.
-    pub(crate) fn log(&self) -> io::Result<String> {
+    #[doc(hidden)]
+    pub fn log(&self) -> io::Result<String> {
         Ok(String::from_utf8_lossy(&std::fs::read(self.dir.join(format!("log-{}", self.lives)))?)
             .into_owned())
     }

@@ -12,6 +12,8 @@ pub mod commands;
 mod evidence;
 mod fault;
 pub mod handover;
+#[doc(hidden)]
+pub mod linearizable;
 pub mod movers;
 mod operator;
 mod outage;

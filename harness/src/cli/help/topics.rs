@@ -326,6 +326,14 @@ pub(super) const TOPICS: &[Topic] = &[
         page: "operate/own-script.md",
     },
     Topic {
+        path: "torture linearizable",
+        group: "",
+        summary: "Check the histories of a linearizable cluster under faults",
+        examples: &["torture linearizable --rounds 20", "torture linearizable --rounds 20 --setting-off"],
+        statuses: exit::TORTURE,
+        page: "design/views.md",
+    },
+    Topic {
         path: "torture movers",
         group: "",
         summary: "Compare what this tool and valkey-cli or redis-cli lose",

@@ -13,6 +13,7 @@ use slotproof_model::check::retrace::{Told, ToldStep};
 use slotproof_model::check::scenario::{Scenario, ScenarioError};
 use slotproof_model::check::world::World;
 use slotproof_model::mutation::Mutation;
+use slotproof_model::views::Mistake;
 
 /// The search for a counterexample under the rules of a server ends at this number of states.
 const MOST_STATES: usize = 5_000_000;
@@ -22,6 +23,8 @@ const MOST_STATES: usize = 5_000_000;
 pub struct Variant {
     pub(super) rules: Rules,
     pub(super) mutation: Option<Mutation>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) mistake: Option<Mistake>,
 }
 
 impl Variant {
@@ -31,11 +34,20 @@ impl Variant {
         Ok(Self {
             rules: scenario.rules_of(node.rules.as_deref())?,
             mutation: node.mutation.or(scenario.mutation),
+            mistake: None,
         })
+    }
+
+    /// Returns the variant with a seeded fault of the linearizable shard.
+    pub(crate) fn mistaken(mistake: Mistake) -> Self {
+        Self { rules: Rules::hardened(), mutation: None, mistake: Some(mistake) }
     }
 
     /// Runs a node with this variant until it ends. `args` are those of redis-server.
     pub fn run(self, args: &[String]) -> ExitCode {
+        if let Some(mistake) = self.mistake {
+            return slotproof_node::run_prepared(args, move |core| core.seed_mistake(mistake));
+        }
         slotproof_node::run_variant(args, move |config| {
             (config.rules, config.mutation) = (self.rules, self.mutation)
         })
