@@ -53,7 +53,7 @@ const LAYERS: &[Layers] = &[
     Layers {
         package: "model",
         folder: "check",
-        order: "limits meanings old_phrases random < cards < explore < spec < properties < language questions scenario < environment < world < compare < renamed < retrace < hunt < simulate",
+        order: "limits meanings old_phrases random < cards < explore < spec < properties < language questions scenario < environment views < world < compare < renamed < retrace < hunt < simulate",
         // A scenario is checked by building its world, and its scripts name the nodes of that world.
         exceptions: &["check/scenario.rs -> world", "check/scenario/script.rs -> world"],
     },

@@ -49,6 +49,7 @@ mod stages;
 mod state_sets;
 mod tables;
 mod unsaved_votes;
+mod views;
 mod walks;
 
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! `slotproof prove`: runs the three checks of the hand-over's proof, and says what each has shown.
+//! `slotproof prove`: runs the three checks of the hand-over and of linearizable shards, and says what each has shown.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -6,7 +6,9 @@ use std::path::{Path, PathBuf};
 use clap::{Args, ValueEnum};
 use slotproof::lab::solver::Solver;
 use slotproof_model::check::spec::{Part, RoleSearch};
+use slotproof_model::check::views::ViewWorld;
 use slotproof_model::mutation::Mutation;
+use slotproof_model::views::Mistake;
 
 use super::exit::Exit;
 use super::out;
@@ -16,10 +18,10 @@ const NO_SOLVER: &str = "LEFT OUT: z3 was not found. Install it, or name another
 /// What a reader might take for proved, although no solver checks it.
 const LIMITS: [&str; 2] = [
     "It is assumed, and only tested, that the server's streams and files carry each write whole and in order.",
-    "A failover or a restart within one shard can still lose writes, and a read at a replica may be old.",
+    "Without cluster-linearizable, a failover or a restart within one shard can still lose writes. A read at a replica may be old.",
 ];
 
-/// Prove theorems about the hand-over's specification, and check the code of the node against it.
+/// Prove theorems about the specifications of the hand-over and of a linearizable shard, and check the code of the node against them.
 #[derive(Args, Debug)]
 pub(crate) struct Prove {
     /// The SMT solver with its options, such as "cvc5 --finite-model-find". The default is z3, if it is installed.
@@ -35,6 +37,12 @@ pub(crate) struct Prove {
     #[arg(long, value_name = "N", default_value_t = 1)]
     #[arg(value_parser = clap::value_parser!(u8).range(0..=i64::from(RoleSearch::MOST_DISTURBANCES)))]
     disturbances: u8,
+    /// Explore only this world of a linearizable cluster, such as gate. A wrong name lists them all.
+    #[arg(long, value_name = "NAME", value_parser = world, conflicts_with_all = ["only", "solver", "fault", "disturbances"])]
+    world: Option<ViewWorld>,
+    /// Give the nodes of that world this seeded fault, such as ConfirmsBeforeFile, and print the run that it breaks.
+    #[arg(long, value_name = "NAME", requires = "world", value_parser = mistake)]
+    mistake: Option<Mistake>,
     /// Write the specification, its form for Ivy and its obligations (SMT-LIB) into this directory, and check nothing.
     #[arg(long, value_name = "DIR", exclusive = true)]
     write: Option<PathBuf>,
@@ -52,7 +60,19 @@ fn fault(name: &str) -> Result<Mutation, &'static str> {
         .map_err(|_| "there is no such seeded fault: docs/reference/rules.md names them")
 }
 
+fn world(name: &str) -> Result<ViewWorld, String> {
+    let names = Vec::from_iter(ViewWorld::all().iter().map(ViewWorld::name)).join(", ");
+    ViewWorld::all().iter().find(|it| it.name() == name).copied().ok_or(format!("the worlds are {names}"))
+}
+
+pub(super) fn mistake(name: &str) -> serde_json::Result<Mistake> {
+    serde_json::from_value(name.into())
+}
+
 pub(crate) fn run(args: &Prove) -> Exit {
+    if let Some(world) = args.world {
+        return if views(&[world], args.mistake) { Exit::Success } else { Exit::Failure };
+    }
     match args.write.as_deref().map_or_else(|| prove(args), |directory| write(directory).map(|()| true)) {
         Ok(true) => Exit::Success,
         Ok(false) => Exit::Failure,
@@ -72,9 +92,9 @@ fn prove(args: &Prove) -> io::Result<bool> {
             Check::Induction => {
                 let solver = solver(args.solver.as_deref().or(only.map(|_| "z3")))?;
                 out::line(
-                    "Induction: a solver checks the specification of a whole job and that of a series of jobs, for any number of replicas, witnesses, writes, ballots and crashes.",
+                    "Induction: a solver checks the specification of a whole job and that of a series of jobs, and those of a linearizable shard and its first view, for any number of replicas, witnesses, writes, ballots and crashes.",
                 );
-                induction(solver.as_ref(), &Part::specifications())
+                induction(solver.as_ref(), &all_parts())
             }
             Check::Exploration => {
                 out::line(
@@ -86,7 +106,10 @@ fn prove(args: &Prove) -> io::Result<bool> {
                 out::line(
                     "Refinement: the code of each role gets its inputs in all orders, and is compared with the specification of the job.",
                 );
-                Some(refinement(&RoleSearch::all(), args.disturbances, args.fault))
+                Some(
+                    refinement(&RoleSearch::all(), args.disturbances, args.fault)
+                        && (args.fault.is_some() || refinement_of_views(args.disturbances)),
+                )
             }
         };
         match holds {
@@ -102,7 +125,7 @@ fn prove(args: &Prove) -> io::Result<bool> {
     left_out.extend(args.fault.map(|_| "runs with more --disturbances, which this fault may need".into()));
     out::line(match left_out.is_empty() {
         true => format!(
-            "PROVED: under their assumptions the theorems hold for any size, and the code follows the specification of the job within its bounds (--disturbances {}).",
+            "PROVED: under their assumptions the theorems hold for any size, and the code follows the specifications of the job and of the views within its bounds (--disturbances {}).",
             args.disturbances
         ),
         false => format!(
@@ -114,7 +137,9 @@ fn prove(args: &Prove) -> io::Result<bool> {
     out::line(
         "After the proposal the keys are as safe as the target's shard makes them: a shard without files loses them in a crash.",
     );
-    out::line("docs/design/handover.md has all assumptions, and what is not proved.");
+    out::line(
+        "docs/design/handover.md and docs/design/views.md have all assumptions, and what is not proved.",
+    );
     Ok(true)
 }
 
@@ -222,6 +247,30 @@ fn refinement(searches: &[RoleSearch], disturbances: u8, fault: Option<Mutation>
     each(searches, search, &assumed)
 }
 
+fn all_parts() -> Vec<Part> {
+    [Part::specifications(), Part::of_views()].concat()
+}
+
+/// Without disturbances, one small world stands for all.
+fn refinement_of_views(disturbances: u8) -> bool {
+    out::line(
+        "The cores and gates of small linearizable clusters are compared with the specification of the views.",
+    );
+    let compared = ViewWorld::all().iter().filter(|world| world.is_compared()).copied();
+    views(&Vec::from_iter(compared.take(if disturbances == 0 { 1 } else { usize::MAX })), None)
+}
+
+fn views(worlds: &[ViewWorld], mistake: Option<Mistake>) -> bool {
+    let explore = |world: &ViewWorld| {
+        let name = format!("{} ({})", world.name(), world.about());
+        let found = world.explore(mistake).map_err(|story| format!("{name} is BROKEN:\n{story}"))?;
+        let follows = if world.is_compared() { ", and each step follows the specification" } else { "" };
+        Ok(format!("{name}: each reply is linearizable in all {} states{follows}", found.states))
+    };
+    let assumed = "a stream continues only from a prefix, files keep what the system has promised, and nobody sends TAKEOVER";
+    each(worlds, explore, assumed)
+}
+
 /// Prints the results of checks up to the first failure, or else with their assumptions.
 fn each<T: Sync>(items: &[T], check: impl Fn(&T) -> Result<String, String> + Sync, assumed: &str) -> bool {
     let holds = in_parallel(items, check, |line| out::line(format_args!("   {line}")));
@@ -252,7 +301,7 @@ fn in_parallel<T: Sync, R: Send>(
 fn write(directory: &Path) -> io::Result<()> {
     let named = |e: io::Error| io::Error::new(e.kind(), format!("{}: {e}", directory.display()));
     std::fs::create_dir_all(directory).map_err(named)?;
-    for part in Part::specifications() {
+    for part in all_parts() {
         std::fs::write(directory.join(format!("{}.ivy", part.name())), part.ivy()).map_err(named)?;
         std::fs::write(directory.join(format!("{}.spec", part.name())), part.text()).map_err(named)?;
         for it in part.obligations() {

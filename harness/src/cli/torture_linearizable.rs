@@ -40,7 +40,7 @@ pub(super) struct Options {
     #[arg(long)]
     setting_off: bool,
     /// Give all nodes this seeded fault.
-    #[arg(long, hide = true, value_parser = |name: &str| serde_json::from_value::<Mistake>(name.into()))]
+    #[arg(long, hide = true, value_parser = super::prove::mistake)]
     mistake: Option<Mistake>,
     /// Keep the traces and logs of the nodes in this directory. After a violation they are kept in any case.
     #[arg(long)]

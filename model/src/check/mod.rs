@@ -19,4 +19,6 @@ pub mod retrace;
 pub mod scenario;
 pub mod simulate;
 pub mod spec;
+#[doc(hidden)]
+pub mod views;
 pub mod world;

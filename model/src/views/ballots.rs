@@ -22,8 +22,7 @@ impl NodeState {
         }
         // The terms of a hand-over must name each node that can become the master. And only the stream of
         // the master tells what a copy has.
-        let has_record = !self.gives_full_copies() && !mistake!(views, AddsMemberBesideRecord);
-        plan.adds.retain(|_| self.leads_view() && !has_record);
+        plan.adds.retain(|_| self.leads_view() && self.gives_full_copies());
         let Some(record) = self.views_mut().own_mut() else { return };
         let place = record.view.voters.iter().position(|id| *id == me).unwrap_or(record.view.voters.len());
         let Some(ballot) = record.ballots().begin(place) else { return };

@@ -215,7 +215,7 @@ impl Gate {
         }
     }
 
-    pub(super) fn confirmation_of(&self, node: &NodeId) -> Option<Confirmation> {
+    pub(crate) fn confirmation_of(&self, node: &NodeId) -> Option<Confirmation> {
         self.confirmations.get(node).copied()
     }
 

@@ -158,10 +158,8 @@ impl NodeState {
             (&terms.target, &terms.source)
         };
         theirs.first().map_or(Ok(()), |peer| self.views_allow_job(*peer))?;
-        let (Some(views), Some(view)) = (&self.views, self.shard_view()) else { return Ok(()) };
-        if self.is_choosing_view() && !mistake!(views, RecordOpensInBallot)
-            || !view.members().all(|it| ours.contains(&it.node))
-        {
+        let Some(view) = self.shard_view() else { return Ok(()) };
+        if self.is_choosing_view() || !view.members().all(|it| ours.contains(&it.node)) {
             return Err("The members of this shard are changing. Try again".into());
         }
         Ok(())
@@ -177,8 +175,6 @@ impl NodeState {
     /// Whether all members have the terms in their files. A deposed master could else move its old data, or
     /// take slots that its successor never gets.
     pub(crate) fn terms_have_passed_gate(&self, job: JobName) -> bool {
-        self.views
-            .as_ref()
-            .is_none_or(|it| it.shard.is_none() || it.passed.contains(&job) || mistake!(it, TermsSkipGate))
+        self.views.as_ref().is_none_or(|it| it.shard.is_none() || it.passed.contains(&job))
     }
 }

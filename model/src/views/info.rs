@@ -42,7 +42,7 @@ impl NodeState {
 
     /// Whether this node has taken its place in its shard, so that another node may be stopped. A replica must
     /// be `is_current`: it reads the stream of its master, and has caught up.
-    fn is_ready(&self, is_current: bool) -> bool {
+    pub(crate) fn is_ready(&self, is_current: bool) -> bool {
         let Some(view) = self.shard_view() else { return false };
         // A master tells a replica at once if it has an old view.
         let has_heard = self.is_master() || self.status_of(&view.master.node).is_some();
@@ -80,12 +80,5 @@ impl NodeState {
             fields.extend([("view_stop", stop.name().to_owned()), ("view_stop_reason", stop.to_string())]);
         }
         fields.iter().map(|(name, value)| format!("cluster_{name}:{value}\r\n")).collect()
-    }
-
-    /// Gives this node a seeded fault.
-    #[cfg(feature = "check")]
-    #[doc(hidden)]
-    pub fn seed_mistake(&mut self, mistake: super::Mistake) {
-        self.views_mut().mistake = Some(mistake);
     }
 }

@@ -40,12 +40,6 @@ pub enum Mistake {
     RestartedMasterStays,
     /// A new master takes the slots of its table, and not those of its copy.
     TakesSlotsOfTable,
-    /// A source freezes, or a target proposes the move, before the terms have passed its gate.
-    TermsSkipGate,
-    /// A master opens the record of a hand-over after it has promised a ballot.
-    RecordOpensInBallot,
-    /// A ballot that begins with an open record adds a member.
-    AddsMemberBesideRecord,
     /// A node that has consented to a first view takes the slots in an election.
     ElectedAfterConsent,
     /// TAKEOVER keeps the slots that other nodes report as moved.

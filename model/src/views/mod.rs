@@ -39,6 +39,8 @@ mod guards;
 mod info;
 #[cfg(feature = "check")]
 mod mistake;
+#[cfg(feature = "check")]
+mod probe;
 mod roles;
 mod state;
 mod status;
@@ -55,6 +57,8 @@ pub use guards::{Files, joins_at_once};
 pub use info::Membership;
 #[cfg(feature = "check")]
 pub use mistake::Mistake;
+#[cfg(feature = "check")]
+pub(crate) use probe::Vote;
 pub(crate) use state::Views;
 pub use stop::Stop;
 pub(crate) use text::{parse_slots, slots_text};

@@ -153,7 +153,7 @@ impl NodeState {
         self.views.is_some()
     }
 
-    pub(super) fn own_copy(&self) -> Member {
+    pub(crate) fn own_copy(&self) -> Member {
         Member { node: self.me, copy: self.views.as_ref().map_or(0, |views| views.copy) }
     }
 

@@ -163,7 +163,11 @@ impl Watch {
         facts: &Facts<'_>,
     ) -> Option<Input> {
         let view = &record.view;
-        let is_gone = |id: &NodeId| !core.reaches(id) || core.has_resigned(id, view.stamp);
+        // A master that hears nothing never ends its ballot, and its calls keep it from looking dead.
+        let is_stuck = record.promised > 0 && facts.now - self.since > facts.node_timeout_ms / 2;
+        let is_gone = |id: &NodeId| {
+            !core.reaches(id) || core.has_resigned(id, view.stamp) || is_stuck && *id == view.master.node
+        };
         let is_asked = core.manual == ManualFailover::Ready;
         // The replica with most data goes first, because the others can continue its stream.
         let offset = |id: NodeId| (core.peer(&id).map_or(0, |peer| peer.offset), core::cmp::Reverse(id));

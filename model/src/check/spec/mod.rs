@@ -8,6 +8,8 @@
 //! | [`Part::ivy`] | Ivy proves it again, with obligations of its own |
 //! | [`Part::small_model`] | Stateright explores all orders of a view for a small cluster, where each job also ends |
 //! | [`check_step`], [`RoleSearch`] | each step of a real node is a sequence of its actions |
+//!
+//! `views.spec` and `first.spec` are those of a linearizable shard ([`Part::of_views`]).
 
 mod finite;
 mod ivy;
@@ -19,6 +21,7 @@ mod released;
 mod roles;
 mod small;
 mod smt;
+mod stepper;
 mod view;
 
 pub use finite::Bits;
@@ -27,6 +30,7 @@ pub use refine::{Cause, RealStep, check_step};
 pub use roles::{RoleReport, RoleSearch};
 pub use small::SmallModel;
 pub use smt::Obligation;
+pub(super) use stepper::Stepper;
 
 /// A run that ends in something that must not happen.
 #[derive(Clone, Debug, PartialEq, Eq)]

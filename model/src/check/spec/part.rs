@@ -118,7 +118,29 @@ static CLAIMS: LazyLock<Part> = LazyLock::new(|| {
     )
 });
 
+/// The worlds of [`crate::check::views`] explore the code that follows these specifications.
+const NO_CLUSTER: Cluster = Cluster {
+    about: "one element of each sort",
+    sorts: &[&["0"] as &[&str]; 6],
+    constants: &[],
+    given: &[],
+    unknown: None,
+    relies_on: None,
+};
+
+static OF_VIEWS: LazyLock<[Part; 2]> = LazyLock::new(|| {
+    [("views", include_str!("views.spec")), ("first", include_str!("first.spec"))].map(|(name, text)| {
+        Part::built_in(name, text, &View { keeps: |_| true, ends_before: None }, &NO_CLUSTER)
+    })
+});
+
 impl Part {
+    /// Returns what a solver has to prove of a linearizable shard: `views`, and `first` for its first view.
+    #[doc(hidden)]
+    pub fn of_views() -> Vec<Self> {
+        OF_VIEWS.to_vec()
+    }
+
     /// Returns what a solver has to prove: `job`, and `claims`, which assumes the theorems of `job`.
     pub fn specifications() -> Vec<Self> {
         vec![JOB.clone(), CLAIMS.clone()]

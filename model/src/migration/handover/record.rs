@@ -154,7 +154,7 @@ impl Handover {
     }
 
     /// Whether this node acts for a shard, and does not know the outcome.
-    pub(super) fn is_in_doubt(&self) -> bool {
+    pub(crate) fn is_in_doubt(&self) -> bool {
         self.side.is_some() && self.outcome.is_none()
     }
 
@@ -181,7 +181,7 @@ impl NodeState {
         &self.jobs.handovers
     }
 
-    pub(in crate::migration) fn recorded_jobs(&self) -> Vec<JobName> {
+    pub(crate) fn recorded_jobs(&self) -> Vec<JobName> {
         self.handovers().iter().map(|record| record.terms.job).collect()
     }
 

@@ -1,0 +1,56 @@
+//! What the checker reads of the views.
+
+use super::view::View;
+use super::vocabulary::Call;
+use crate::state::NodeState;
+use crate::types::id::NodeId;
+use crate::types::slot::Slot;
+
+/// What a voter has saved of one shard.
+#[derive(Clone, Copy)]
+pub(crate) struct Vote<'a> {
+    pub(crate) view: &'a View,
+    pub(crate) promised: u64,
+    pub(crate) accepted: Option<&'a (u64, View)>,
+}
+
+impl NodeState {
+    /// Gives this node a seeded fault.
+    #[doc(hidden)]
+    pub fn seed_mistake(&mut self, mistake: super::Mistake) {
+        self.views_mut().mistake = Some(mistake);
+    }
+
+    pub(crate) fn vote_about(&self, shard: u64) -> Option<Vote<'_>> {
+        let record = self.views.as_ref()?.records.get(&shard)?;
+        Some(Vote { view: &record.view, promised: record.promised, accepted: record.accepted.as_ref() })
+    }
+
+    /// Returns the replicas for which my ballot waits.
+    pub(crate) fn awaited_copies(&self) -> &[NodeId] {
+        self.views.as_ref().and_then(|views| views.standing.as_ref()).map_or(&[], |it| &it.plan.adds)
+    }
+
+    pub(crate) fn has_boot_id(&self) -> bool {
+        self.views.as_ref().is_some_and(|views| views.boot.is_some())
+    }
+
+    pub(crate) fn copy_has(&self, slot: Slot) -> bool {
+        self.views.as_ref().and_then(|views| views.slots.as_ref()).is_some_and(|slots| slots.contains(slot))
+    }
+
+    /// Whether a call may change this node, now or later. An answer to an old call only repeats a chosen view.
+    pub(crate) fn may_heed(&self, call: &Call) -> bool {
+        let record = |shard: u64| self.views.as_ref().and_then(|views| views.records.get(&shard));
+        match call {
+            Call::Chosen(view) => record(view.stamp.shard).is_none_or(|it| it.view.stamp < view.stamp),
+            Call::Prepare { view, .. } | Call::Accept { view, .. } => {
+                record(view.stamp.shard).is_none_or(|it| it.view.stamp <= view.stamp)
+            }
+            Call::Promise { of, .. } | Call::Accepted { of, .. } | Call::Refused { of, .. } => {
+                record(of.shard).is_some_and(|it| it.view.stamp == *of && it.lead.is_some())
+            }
+            _ => true,
+        }
+    }
+}
