@@ -57,19 +57,24 @@ pub(super) enum Further {
     ReplicaNotReady,
     LastCopy,
     ForgottenReplica,
+    ShardStopped,
+    NotLinearizable,
+    ReplicaNotMember,
 }
 
 /// Returns all kinds of findings, in the order of a report.
 pub fn kinds() -> Vec<About> {
     use Further::{MasterNotReplaceable, NodeStaysOut, ReplicaLacksWrite, UnreachableAddress};
-    let mut all = vec![NodeStaysOut.into(), Further::LastCopy.into()];
+    let mut all = vec![NodeStaysOut.into(), Further::ShardStopped.into(), Further::LastCopy.into()];
     all.extend(Kind::ALL.map(Kind::about));
     all.extend([UnreachableAddress, ReplicaLacksWrite, MasterNotReplaceable].map(About::from));
     all.extend(
         [Further::StuckMigration, Further::UnconfirmedMigration, Further::FailedMigration].map(About::from),
     );
     all.extend([Further::RefusedWrites, Further::ReplicaLags, Further::ReplicaNotReady].map(About::from));
-    all.push(Further::ForgottenReplica.into());
+    all.extend(
+        [Further::ForgottenReplica, Further::NotLinearizable, Further::ReplicaNotMember].map(About::from),
+    );
     all.sort_by_key(|about| about.level);
     all
 }
@@ -149,6 +154,30 @@ impl From<Further> for About {
                 "A removed node still copies a master. It confirms writes, cannot be elected, and prevents a hand-over.",
                 &[],
                 "Stop that node. To use it again, run slotproof cluster fix with its address",
+            ),
+            Further::ShardStopped => (
+                "shard-stopped",
+                Fault,
+                "A linearizable shard serves no requests, because it could else lose acknowledged writes.",
+                &["L1"],
+                "Do what the node says. Only if no node with all writes can come back, accept a loss: slotproof cluster \
+                 failover NODE --takeover",
+            ),
+            Further::NotLinearizable => (
+                "not-linearizable",
+                Fault,
+                "Nodes have cluster-linearizable, and a shard has no view. Its failover can lose acknowledged writes.",
+                &["S6"],
+                "Start the nodes that are down, and give all the same setting: slotproof cluster call ENTRY CONFIG SET \
+                 cluster-linearizable yes",
+            ),
+            Further::ReplicaNotMember => (
+                "replica-not-member",
+                Risk,
+                "A replica of a linearizable shard may lack acknowledged writes, so it cannot replace its master.",
+                &["L4"],
+                "Wait until it has caught up and has rewritten its append-only file. It needs cluster-linearizable yes, \
+                 and the cluster needs three nodes",
             ),
             Further::StuckMigration => (
                 "stuck-migration",

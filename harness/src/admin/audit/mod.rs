@@ -8,6 +8,7 @@ mod addresses;
 pub(crate) mod cure;
 mod facts;
 mod kind;
+mod linearizable;
 mod meanings;
 mod migrations;
 mod ready;
@@ -84,6 +85,7 @@ fn look(entry: &str, access: &Access) -> io::Result<(Audit, bool)> {
     views::examine(&survey, &health, &mut findings);
     slots::examine(&survey, &health, &facts, &mut findings);
     shards::examine(&survey, &health, &facts, &mut findings);
+    linearizable::examine(&survey, &facts, &mut findings);
     addresses::examine(&survey, &facts, &mut findings);
     versions::examine(&survey, &facts, &mut findings);
     let migrations = migrations::examine(&survey, &facts, &mut findings);

@@ -25,7 +25,8 @@ pub enum Severity {
 impl Severity {
     /// Returns the severity of the kind with this name and this level.
     pub(super) fn of(name: &str, level: Level) -> Self {
-        let critical: [About; 8] = [
+        let critical: [About; 9] = [
+            Further::ShardStopped.into(),
             Kind::ClusterDown.into(),
             Kind::ShardWithoutMaster.into(),
             Kind::SlotWithoutOwner.into(),

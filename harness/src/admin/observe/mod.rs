@@ -11,6 +11,7 @@ mod memory;
 pub(crate) mod probes;
 mod reading;
 mod replication;
+mod views;
 
 pub(crate) use commands::{Commands, count_redirections, count_writes, described};
 pub(crate) use files::{Fsync, Policy};

@@ -8,7 +8,7 @@ use slotproof_model::recipe::membership::{Consent, Step};
 use slotproof_model::recipe::outcome::Goal;
 
 use super::replace::follow::await_file;
-use super::{MemberOptions, Run, change, destroy};
+use super::{MemberOptions, Run, change, destroy, views};
 use crate::admin::manager::copies::spare_last_copy;
 use crate::admin::manager::removal::{named, removable};
 use crate::admin::manager::{Console, Member, Survey, failed, jobs, locked_out, quote};
@@ -103,10 +103,14 @@ pub(super) fn remove(
         };
         console.warn(format_args!("{} does not answer, so it {effect}.", absent.address));
     }
+    let is_linearizable = views::has_views(survey);
     if let Some(master) = survey.member(&id).and_then(|it| it.master)
         && let Ok(master) = survey.peer(&master)
     {
         await_file(console, master);
+    }
+    if is_linearizable {
+        views::await_siblings(console, survey, id)?;
     }
     run.require(Goal::Left(id));
     let mut is_forgotten = false;
@@ -117,7 +121,11 @@ pub(super) fn remove(
              back, wait a minute, and run slotproof cluster fix {}",
             quote(&address)
         )),
-    })
+    })?;
+    if is_linearizable {
+        views::await_voters(console, survey, id);
+    }
+    Ok(())
 }
 
 fn send(

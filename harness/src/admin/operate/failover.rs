@@ -9,7 +9,7 @@ use slotproof_model::recipe::outcome::Goal;
 use slotproof_model::{Flags, NodeId};
 
 use super::replace::follow::await_file;
-use super::{MemberOptions, Run, change, destroy};
+use super::{MemberOptions, Run, change, destroy, views};
 use crate::admin::manager::candidate::{Candidate, Start};
 use crate::admin::manager::sightings::Addresses;
 use crate::admin::manager::{
@@ -140,6 +140,7 @@ fn prepare(
     }
     await_link(console, survey, replica, consent)?;
     await_file(console, survey.peer(&replica)?);
+    views::await_member(console, survey, replica)?;
     if old_votes::are_possible(survey.peer(&replica)?)? {
         old_votes::outwait(console, survey.peer(&replica)?)?;
     }

@@ -36,6 +36,7 @@ mod snapshots;
 mod strategy;
 mod tally;
 mod unplanned;
+mod views;
 mod watch;
 
 pub use add_node::add_node;

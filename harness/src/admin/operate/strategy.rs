@@ -128,7 +128,7 @@ impl MigrationOptions {
                 Ok(Strategy::Atomic)
             }
             None => Ok(wanted),
-            Some(why) if wanted == Strategy::Atomic => {
+            Some(why) if wanted == Strategy::Atomic || super::views::has_views(survey) => {
                 Err(failed(format!("an atomic migration is not possible: {why}. No slot was moved")))
             }
             Some(why) => {

@@ -333,8 +333,10 @@ impl Answer {
         let condition: String = conditions.map(|text| format!(", if {text}")).collect();
         let except =
             match notes.may_fail_over || self.trials.iter().any(|tried| tried.unreplicated_writes_lost) {
-                true => ", except what a master had not sent to its replica when it crashed",
-                false => "",
+                true if !notes.has_guarantee() => {
+                    ", except what a master had not sent to its replica when it crashed"
+                }
+                _ => "",
             };
         let evicted = if notes.evicts { ", except those that a full node evicts" } else { "" };
         let unless = match self.harmful_in_any_case().is_empty() && !loses_writes {

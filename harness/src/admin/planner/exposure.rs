@@ -12,6 +12,7 @@ use super::faults::Faults;
 use super::snapshot::{Facts, Node};
 use super::tried::{Finding, Harm, Tried};
 use crate::admin::manager::{counted, quote};
+use crate::admin::observe::Reading;
 
 /// With fewer masters, no majority is left to elect the replica of one that has failed.
 const ENOUGH_MASTERS: usize = 3;
@@ -48,6 +49,8 @@ struct Exposed {
     /// Whether it is a master that gets from its replica at a start what its files lack.
     is_refilled: bool,
     has_replica: bool,
+    is_linearizable: bool,
+    is_sole_member: bool,
 }
 
 /// A risk that an operator can remove, and how.
@@ -142,6 +145,8 @@ impl Exposure {
                 can_be_hardened: node.server.can_be_hardened(),
                 is_refilled: is_hardened && has_replica && cluster.settings_of(node).start_asks_peers(),
                 has_replica,
+                is_linearizable: facts.reading(&node.id).is_some_and(Reading::is_linearizable),
+                is_sole_member: facts.reading(&node.id).is_some_and(Reading::is_sole_member),
             }
         };
         let nodes = cluster.nodes.iter().filter(may_run).map(exposed).collect();
@@ -165,6 +170,23 @@ impl Exposure {
 
     fn masters(&self) -> impl Iterator<Item = &Exposed> + Clone {
         self.nodes.iter().filter(|n| n.master.is_none() && n.has_slots)
+    }
+
+    /// Whether the shards that the change concerns are linearizable, so that no failover loses a write there.
+    pub(super) fn is_linearizable(&self) -> bool {
+        let mut masters =
+            self.concerned().filter(|n| n.master.is_none() && (n.has_slots || !self.shards.is_empty()));
+        self.has_views() && masters.all(|n| n.is_linearizable)
+    }
+
+    /// Whether any of these shards is linearizable.
+    pub(super) fn has_views(&self) -> bool {
+        self.concerned().any(|n| n.is_linearizable)
+    }
+
+    /// Returns a master of these shards whose failure stops its shard, although it has a replica.
+    pub(super) fn sole_member(&self) -> Option<String> {
+        several(self.concerned().filter(|n| n.is_sole_member && n.has_replica))
     }
 
     /// Whether one of these faults is known to lose writes at some node, with or without a change.
@@ -284,10 +306,13 @@ impl Exposure {
                 .map(|n| format!("{n} of {all} masters"))
         };
         let loses = |n: &Exposed| n.files.is_some_and(|files| files.loses(Faults { crashes: 1, ..faults }));
-        let has_replicas = self.masters().any(|n| n.has_replica);
+        let has_replicas = self.masters().any(|n| n.has_replica && !n.is_linearizable);
         let risks = [
             count(&|n| loses(n) && !n.is_refilled).map(|some| format!("{some} can lose writes in a restart")),
             count(&|n| !n.has_replica).map(|some| format!("{some} have no replica to replace them")),
+            count(&|n| n.has_replica && n.is_sole_member).map(|some| {
+                format!("{some} have no member among their replicas, so their failure stops their shard")
+            }),
             has_replicas.then(|| match all < ENOUGH_MASTERS {
                 true => "With fewer than three masters, no replica is elected".into(),
                 false => "A failover loses the writes that the replica has not received".into(),

@@ -27,6 +27,8 @@ pub(super) struct Successor {
     how: manager::Way,
     /// Whether the master does not answer.
     master_is_down: bool,
+    /// Whether the voters of a linearizable shard decide it. Their theorem needs no world.
+    pub(super) is_ballot: bool,
     /// The slots that are open at the master.
     open: BTreeSet<u16>,
     /// The other nodes at which these slots are open.
@@ -42,7 +44,15 @@ impl Successor {
     /// Returns an agreed failover of a master that runs and has no open slots.
     pub(super) fn agreed(replica: NodeId, master: NodeId) -> Self {
         let (open, partners) = (BTreeSet::new(), BTreeSet::new());
-        Self { replica, master, how: manager::Way::Agreed, master_is_down: false, open, partners }
+        Self {
+            replica,
+            master,
+            how: manager::Way::Agreed,
+            master_is_down: false,
+            is_ballot: false,
+            open,
+            partners,
+        }
     }
 
     /// Returns the replica that was given as the entry to the cluster.
@@ -62,10 +72,9 @@ impl Successor {
         let replica = replica.id;
         let reading = match survey.is_saved() {
             true => Reading::default(),
-            false => survey
-                .peer(&replica)
-                .and_then(|peer| Reading::take_sections(peer, &["replication"])?.required(peer))?,
+            false => survey.peer(&replica).and_then(|peer| Reading::take(peer)?.required(peer))?,
         };
+        let is_ballot = reading.is_linearizable() && how != manager::Way::Takeover;
         if let Some(write) = reading.unapplied_write() {
             return Err(io::Error::other(format!(
                 "{entry} cannot be promoted: it could not apply a write of its master ({}), and lacks that write",
@@ -75,8 +84,15 @@ impl Successor {
         let is_linked = reading.link() == Some(Link::Up) || survey.is_saved() && !is_suspected;
         let master = survey.member(&id);
         let votes = survey.member(&replica).and_then(|it| too_few_votes(survey, it, Start::Command));
-        let votes = votes.map(|why| format!("{why}. --takeover needs no votes"));
+        let votes = votes.filter(|_| !is_ballot).map(|why| format!("{why}. --takeover needs no votes"));
         let obstacle = match how {
+            _ if is_ballot && reading.is_outside_view() => Some(
+                "it is no member of its shard, so it may lack acknowledged writes. Wait, or accept a loss with --takeover",
+            ),
+            _ if is_ballot && reading.says("cluster_view_stop", "no-quorum") => {
+                Some("too few voters are within reach. Start them, or accept a loss with --takeover")
+            }
+            manager::Way::Force if is_ballot => None,
             _ if reading.unlinked_seconds() == Some(u64::MAX) => {
                 Some("it has not reached its master since its start, so it may lack all keys")
             }
@@ -98,7 +114,7 @@ impl Successor {
         }
         let open = master.iter().flat_map(|master| master.migrating.iter().chain(&master.importing));
         let (open, partners) = open.map(|(slot, node)| (*slot, *node)).unzip();
-        Ok(Self { replica, master: id, how, master_is_down: master.is_none(), open, partners })
+        Ok(Self { replica, master: id, how, master_is_down: master.is_none(), is_ballot, open, partners })
     }
 
     /// Returns the nodes of a world with this number of voting masters, or with all if there are fewer.
@@ -211,7 +227,9 @@ impl Part for Successor {
         } else {
             format!(", while {} of its slots are open", self.open.len())
         };
-        let down = if self.master_is_down {
+        let down = if self.master_is_down && self.is_ballot {
+            ", which is down"
+        } else if self.master_is_down {
             ", which is down. Writes that the replica does not have are lost already: all keys, if it has not synchronised since it joined this shard"
         } else {
             ""
@@ -224,6 +242,9 @@ impl Part for Successor {
     }
 
     fn trials(&self, snapshot: &Cluster, faults: Faults, way: &Way) -> Vec<Trial> {
+        if self.is_ballot {
+            return Vec::new();
+        }
         let cast = self.cast(snapshot, 3, way);
         let quiet = self.draft(&cast, way);
         // S6m excuses writes that are lost because replication is asynchronous. If nothing fails,
@@ -260,10 +281,11 @@ impl Part for Successor {
     }
 
     fn delays_left_out(&self, _: &Cluster, _: &Way) -> Vec<&'static str> {
-        vec![
+        let all = [
             "requests of clients together with a stale heartbeat",
             "a slow replica, or another slow node that makes the failover time out",
-        ]
+        ];
+        all[usize::from(self.is_ballot)..].into()
     }
 
     fn left_out(&self, snapshot: &Cluster, crashes: u8, _: &Way) -> Vec<&'static str> {
@@ -272,6 +294,7 @@ impl Part for Successor {
             "an election in another shard at the same time",
             harmful::NEW_MASTER_ENDS,
         ];
+        all.retain(|_| !self.is_ballot);
         if self.master_is_down {
             all.push(harmful::ONLY_COPY);
         } else if snapshot.node(&self.replica).is_some_and(|n| n.no_failover) {

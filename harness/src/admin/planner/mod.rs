@@ -97,6 +97,10 @@ pub use tried::{Cause, Finding, Harm, Tried};
 // The released path.
 pub use crate::admin::operate::carry_out;
 
+const TAKEOVER: &str = "A takeover gives the guarantee of a linearizable shard up, until all nodes of that shard \
+    have heard of it. A member needs none: use --force";
+const MEMBER_STAYS: &str = "the new master does not fail permanently while it is the only member";
+
 /// Like [`report`], but returns only what the worlds have shown. Checks without a result are listed in
 /// [`Answer::not_tried`].
 ///
@@ -174,6 +178,13 @@ pub fn report_with(
     // The worlds of a removal have no elections.
     if let (Change::Failover(_), [replica, ..]) = (change, &survey.members[..]) {
         notes.exposure.narrow_to([gone]);
+        notes.takes_over = matches!(change, Change::Failover(manager::Way::Takeover));
+        if notes.exposure.has_views() {
+            match notes.takes_over {
+                true => notes.warnings.push(TAKEOVER.into()),
+                false => notes.conditions.extend((limits.faults.crashes > 0).then(|| MEMBER_STAYS.into())),
+            }
+        }
         notes.losses.extend(notes.exposure.loss_of_promotion(gone, replica.id, limits.faults));
         doubts::assume_silent_replicas_run(&mut snapshot, &mut notes);
     }

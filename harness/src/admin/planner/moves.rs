@@ -80,7 +80,7 @@ impl<'a> Moves<'a> {
         tool: Tool,
         terms: MoveTerms,
     ) -> io::Result<Self> {
-        let wanted = terms.strategy;
+        let mut wanted = terms.strategy;
         notes.exposure.narrow_to(moves.iter().flat_map(|it| [it.from, it.to]));
         let mut atomic = tool.atomic(&cluster, moves);
         // Other programs start a job without these checks, and may have another login.
@@ -89,6 +89,27 @@ impl<'a> Moves<'a> {
         }
         if let (Err(why), Strategy::Atomic, [_, ..]) = (&atomic, wanted, moves) {
             return Err(io::Error::other(format!("these slots cannot move by atomic migration: {why}")));
+        }
+        if notes.exposure.has_views() && !moves.is_empty() {
+            let why = match (&atomic, wanted) {
+                _ if !notes.exposure.is_linearizable() => Some(
+                    "one of these shards is not linearizable yet. slotproof audit says what it waits for",
+                ),
+                (Err(why), _) => Some(why.as_str()),
+                (_, Strategy::KeyByKey) => {
+                    Some("--migration or an option of MIGRATE asks for a move key by key")
+                }
+                (_, Strategy::Auto) if tool.usual_way().is_some() => {
+                    Some("this program moves them key by key")
+                }
+                _ => None,
+            };
+            if let Some(why) = why {
+                return Err(io::Error::other(format!(
+                    "the slots of a linearizable shard move only by hand-over, and {why}"
+                )));
+            }
+            wanted = Strategy::Atomic;
         }
         Ok(Self {
             entry: survey.entry.clone(),

@@ -29,9 +29,19 @@ pub(super) struct Notes {
     pub(super) exposure: Exposure,
     pub(super) rules: BTreeSet<RulesUsed>,
     pub(super) theorem: Option<Theorem>,
+    /// Whether the change gives the guarantee of a linearizable shard up.
+    pub(super) takes_over: bool,
 }
 
+/// What a plan says about a change of linearizable shards.
+pub(super) const GUARANTEE: &str = "The shards are linearizable: by the theorem of their views (slotproof prove), no \
+    crash, partition or failover loses an acknowledged write. A shard without a running member stops.";
+
 impl Notes {
+    pub(super) fn has_guarantee(&self) -> bool {
+        self.exposure.is_linearizable() && !self.takes_over
+    }
+
     /// Adds the notes of one way to move slots to those of the cluster. It names each field, so that no
     /// condition of a verdict is left behind.
     pub(super) fn and(self, way: Self) -> Self {
@@ -48,6 +58,7 @@ impl Notes {
             exposure: self.exposure,
             rules: &self.rules | &way.rules,
             theorem: way.theorem.or(self.theorem),
+            takes_over: self.takes_over || way.takes_over,
         }
     }
 }

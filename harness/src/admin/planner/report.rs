@@ -9,7 +9,7 @@ use super::Answer;
 use super::comparison::{Comparison, Loss, Outcome};
 use super::estimate::Estimate;
 use super::evidence::{Conditions, Evidence, Totals};
-use super::notes::Notes;
+use super::notes::{GUARANTEE, Notes};
 use super::reads::Reads;
 use super::risks::Risks;
 use super::server::RulesUsed;
@@ -64,6 +64,9 @@ pub struct Report {
     /// The theorem of the hand-over with its assumptions. `None` if no slots move by hand-over.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub theorem: Option<Theorem>,
+    /// Whether the shards that change are linearizable, and stay so.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub linearizable: bool,
     /// Whether the slots move key by key, with the guards for Valkey and Redis.
     #[serde(skip)]
     pub(super) is_guarded: bool,
@@ -87,6 +90,15 @@ impl Report {
                 .push("the differences between a server and the rules that stand in for it".into());
         }
         notes.warnings.extend(notes.exposure.warnings(answer.faults));
+        let linearizable = notes.has_guarantee();
+        if notes.exposure.has_views() && answer.has_worlds() {
+            answer
+                .not_tried
+                .push("the ballots of linearizable shards: these worlds follow the ordinary rules".into());
+        }
+        if let Some(nodes) = notes.exposure.sole_member().filter(|_| answer.faults.crashes > 0) {
+            notes.conditions.push(format!("{nodes} does not fail permanently before a replica is a member"));
+        }
         let (verdict, worlds) = (answer.headline(&notes), Totals::of(&answer.searches()));
         let evidence = match &notes.theorem {
             Some(theorem) if !theorem.applies => Evidence::None,
@@ -96,10 +108,12 @@ impl Report {
             }
             _ if answer.only_sampled() > 0 => Evidence::Sampled,
             Some(_) if !answer.has_worlds() => Evidence::Proved,
+            None if linearizable && !answer.has_worlds() => Evidence::Proved,
             _ => Evidence::Explored,
         };
         notes.conditions.extend(notes.evicts.then(|| "no full node evicts keys".into()));
         Self {
+            linearizable,
             is_guarded: false,
             outline: Vec::new(),
             provisos: notes.conditions,
@@ -173,7 +187,8 @@ impl Report {
     fn remarks(&self) -> Vec<Event> {
         let ways = self.migration.iter().flat_map(Comparison::lines);
         let rules = ways.chain(self.rules.iter().map(ToString::to_string)).chain(self.answer.basis());
-        let theorem = self.theorem.iter().flat_map(Theorem::lines);
+        let theorem =
+            self.theorem.iter().flat_map(Theorem::lines).chain(self.linearizable.then(|| GUARANTEE.into()));
         let reads = self.reads.iter().flat_map(Reads::lines);
         let risks =
             self.risks.lines(&self.answer, false).into_iter().chain(self.estimate.map(|it| it.to_string()));

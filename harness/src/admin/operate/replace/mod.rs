@@ -16,7 +16,7 @@ use slotproof_model::recipe::outcome::Goal;
 use slotproof_model::recipe::sighting::last_copy;
 
 use super::gate::Gate;
-use super::{Run, add_node, change, del_node, destroy, failover};
+use super::{Run, add_node, change, del_node, destroy, failover, views};
 use crate::admin::manager::replacement::{Replacement, Stage};
 use crate::admin::manager::shell::quote;
 use crate::admin::manager::{
@@ -170,6 +170,7 @@ fn copy(
     console.step(format_args!("Waiting until {new} has the data of {source}"));
     follow::synchronise(console, &mut master, &mut replica, options.stall_time).map_err(explained)?;
     follow::wait_for_file(console, &mut replica, options.stall_time).map_err(explained)?;
+    views::await_member(console, &mut it.survey, it.new).map_err(explained)?;
     if !options.compare {
         console.warn(format_args!("The keys are not compared."));
         return Ok(());

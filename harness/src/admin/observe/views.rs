@@ -1,0 +1,28 @@
+//! What a node says about its linearizable shard.
+
+use slotproof_model::NodeId;
+
+use super::Reading;
+
+impl Reading {
+    /// Whether its shard is known to have a view.
+    pub(crate) fn is_linearizable(&self) -> bool {
+        self.says("cluster_linearizable", "on")
+    }
+
+    /// Whether it has a view, and may lack acknowledged writes.
+    pub(crate) fn is_outside_view(&self) -> bool {
+        self.says("cluster_view_is_member", "0")
+    }
+
+    /// Whether it is the only node of its view.
+    pub(crate) fn is_sole_member(&self) -> bool {
+        !self.is_outside_view()
+            && self.field("cluster_view_members").is_some_and(|names| !names.contains(','))
+    }
+
+    /// Whether a node votes on the next view of its shard.
+    pub(crate) fn has_voter(&self, node: &NodeId) -> bool {
+        self.field("cluster_view_voters").is_some_and(|names| names.contains(node.as_str()))
+    }
+}

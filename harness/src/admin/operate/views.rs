@@ -1,0 +1,70 @@
+//! What a change of members waits for in a linearizable cluster.
+
+use std::io;
+use std::time::Duration;
+
+use slotproof_model::NodeId;
+
+use crate::admin::manager::{Console, Survey, failed, within};
+use crate::admin::observe::{Link, Reading};
+
+/// A replica rewrites its append-only file before it becomes a member.
+const JOINING: Duration = Duration::from_secs(300);
+const BALLOTS: Duration = Duration::from_secs(10);
+
+/// Waits until a replica with a link is a member, if its shard is linearizable.
+pub(super) fn await_member(
+    console: &mut dyn Console,
+    survey: &mut Survey,
+    replica: NodeId,
+) -> io::Result<()> {
+    let (address, mut looks) = (survey.called(&replica), 0);
+    let has_joined = within(JOINING, || {
+        let reading = Reading::take(survey.peer(&replica)?)?;
+        looks += 1;
+        if looks == 2 {
+            console.step(format_args!("Waiting until {address} is a member of its shard"));
+        }
+        if console.stopped() {
+            return Err(io::Error::new(
+                io::ErrorKind::Interrupted,
+                "stopped while a replica was no member yet",
+            ));
+        }
+        Ok(!reading.is_outside_view() || reading.link() != Some(Link::Up))
+    })?;
+    has_joined.then_some(()).ok_or_else(|| {
+        failed(format!(
+            "{address} is no member of its shard after {JOINING:?}: slotproof audit says what it lacks"
+        ))
+    })
+}
+
+/// Waits until the other replicas of a leaver's shard are members, so that they can take its place.
+pub(super) fn await_siblings(
+    console: &mut dyn Console,
+    survey: &mut Survey,
+    leaver: NodeId,
+) -> io::Result<()> {
+    let Some(master) = survey.member(&leaver).and_then(|it| it.master) else { return Ok(()) };
+    let siblings = survey.members.iter().filter(|it| it.master == Some(master) && it.id != leaver);
+    Vec::from_iter(siblings.map(|it| it.id)).into_iter().try_for_each(|id| await_member(console, survey, id))
+}
+
+/// Waits until no shard counts a forgotten node among its voters. The next removal could else leave too few.
+pub(super) fn await_voters(console: &mut dyn Console, survey: &mut Survey, gone: NodeId) {
+    for master in survey.members.iter_mut().filter(|it| it.is_master() && it.id != gone) {
+        if !within(BALLOTS, || Ok(!Reading::take(&mut master.peer)?.has_voter(&gone))).unwrap_or(true) {
+            let address = master.address();
+            console.warn(format_args!(
+                "The shard of {address} still counts the node as a voter. Remove no other one yet."
+            ));
+        }
+    }
+}
+
+/// Whether the first master is known to be linearizable.
+pub(super) fn has_views(survey: &mut Survey) -> bool {
+    let master = survey.members.iter_mut().find(|it| it.is_master() && !it.slots.is_empty());
+    master.is_some_and(|it| Reading::take(&mut it.peer).is_ok_and(|it| it.is_linearizable()))
+}
