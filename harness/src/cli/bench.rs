@@ -5,7 +5,8 @@ use std::path::PathBuf;
 
 use clap::Args;
 use slotproof::lab::bench::{
-    Contestant, Plan, Report, Sweep, atomic, chart, compare, compare_with_tls, life, number, reshard, sweep,
+    Contestant, Plan, Report, Sweep, atomic, chart, compare, compare_with_tls, life, linearizable, number,
+    reshard, sweep,
 };
 
 use super::exit::Exit;
@@ -33,6 +34,13 @@ pub(crate) struct Bench {
     /// memory.
     #[arg(long, conflicts_with_all = ["atomic", "reshard", "requests", "slots", "svg", "tls", "sweep"])]
     life_cycle: bool,
+    /// Measure only a shard with cluster-linearizable, beside shards of each server with and without WAIT: the rate,
+    /// the latency, and the processor time of master and replica together. 50 clients send a fifth of --requests.
+    #[arg(long, conflicts_with_all = ["atomic", "life_cycle", "reshard", "keys", "slots", "svg", "tls", "sweep"])]
+    linearizable: bool,
+    /// Let --linearizable measure three members of this etcd too.
+    #[arg(long, value_name = "PROGRAM", requires = "linearizable")]
+    etcd: Option<PathBuf>,
     /// Measure only `slotproof cluster reshard` beside the valkey-cli or redis-cli of each server of --against,
     /// key by key, with replicas and through relays with round trips of 1 ms. It moves --keys keys (by default
     /// 200000) in slots of 10000, and --slots slots of 10 keys.
@@ -99,6 +107,17 @@ fn all(args: &Bench) -> io::Result<()> {
         match args.json {
             true => out::line(serde_json::to_string_pretty(&report)?),
             false => table_of_stages(&report),
+        }
+        return Ok(());
+    }
+    if args.linearizable {
+        let sizes = (args.rounds, args.requests.div_ceil(5));
+        let rows =
+            linearizable::compare(&contestants, args.etcd.as_deref(), sizes, |text| out::progress(text))?;
+        out::passed();
+        match args.json {
+            true => out::line(serde_json::to_string_pretty(&serde_json::json!({ "rows": rows }))?),
+            false => table_of_shards(&rows),
         }
         return Ok(());
     }
@@ -181,6 +200,18 @@ fn table_of_reshards(report: &reshard::Report) {
             let [tool, program] = figures.map(number);
             out::line(format_args!("    {name:<24} {tool:>10} {program:>12} {factor:>7.2}x"));
         }
+    }
+}
+
+/// Prints the medians of linearizable and other shards.
+fn table_of_shards(rows: &[linearizable::Row]) {
+    let line = |name: String, cells: [String; 4]| {
+        out::line(format_args!("{name:<58}{}", cells.map(|it| format!(" {it:>12}")).concat()));
+    };
+    line(String::new(), ["requests/s", "median, ms", "p99, ms", "processor µs"].map(String::from));
+    for it in rows {
+        let figures = [it.requests_per_second, it.p50_ms, it.p99_ms, it.processor_us];
+        line(format!("{} {}, {}", it.command, it.server, it.mode), figures.map(number));
     }
 }
 

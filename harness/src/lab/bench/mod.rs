@@ -6,10 +6,13 @@
 
 pub mod atomic;
 mod chart;
+mod etcd;
 mod job;
 mod large;
 #[doc(hidden)]
 pub mod life;
+#[doc(hidden)]
+pub mod linearizable;
 mod moves;
 mod relay;
 mod requests;
