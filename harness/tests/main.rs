@@ -24,6 +24,7 @@ mod heal;
 mod installed;
 mod json;
 mod limits;
+mod linearizable;
 mod manual;
 mod mixed;
 mod moving;

@@ -46,9 +46,9 @@ struct Site {
 
 impl Site {
     /// Creates three shards. Each host has a master and a replica.
-    fn create(program: &Program) -> io::Result<Self> {
-        let mut site =
-            Self { cluster: Cluster::new(&["--save", SAVE_POINTS], false)?, program: program.clone() };
+    fn create(program: &Program, options: &[&str]) -> io::Result<Self> {
+        let options = [&["--save", SAVE_POINTS], options].concat();
+        let mut site = Self { cluster: Cluster::new(&options, false)?, program: program.clone() };
         let nodes = (0..6).map(|at| site.start_node(at % 3)).collect::<io::Result<Vec<_>>>()?;
         let saves = site.cluster.nodes[0].ask("CONFIG GET save")?;
         assert_eq!(saves, Value::Array(["save", SAVE_POINTS].map(|it| Value::Bulk(it.into())).into()));
@@ -94,7 +94,11 @@ impl Site {
 }
 
 fn week(program: &Program, data: DataSet) -> io::Result<()> {
-    let mut site = Site::create(program)?;
+    week_with(program, &[], data)
+}
+
+fn week_with(program: &Program, options: &[&str], data: DataSet) -> io::Result<()> {
+    let mut site = Site::create(program, options)?;
     let entry = site.address(0);
     data.write(&mut site.client()?)?;
     let application = Application::start(site.client()?);
@@ -141,7 +145,7 @@ fn week(program: &Program, data: DataSet) -> io::Result<()> {
     }
     is_whole(&site, 3)?;
 
-    let second = Site::create(program)?;
+    let second = Site::create(program, options)?;
     change(&format!("restore {} {}", second.address(0), backup.display()))?;
     is_whole(&second, 3)?;
     is_between(&mut second.client()?, &before_backup, &after_backup)
@@ -152,6 +156,13 @@ fn week(program: &Program, data: DataSet) -> io::Result<()> {
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_small_week_on_slotproof() -> io::Result<()> {
     week(&slotproof(), SMALL)
+}
+
+#[test]
+#[cfg_attr(target_os = "linux", ignore = "slow")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+fn a_small_linearizable_week() -> io::Result<()> {
+    week_with(&slotproof(), &["--cluster-linearizable", "yes"], SMALL)
 }
 
 #[test]

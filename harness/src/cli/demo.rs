@@ -1,9 +1,10 @@
 //! `slotproof demo`: checks the protocol, runs a real cluster, moves slots under load, and replays
-//! the traces.
+//! the traces. At last it shows what `cluster-linearizable` prevents.
 
 use clap::Args;
 use slotproof::admin::planner::Strategy;
 use slotproof::lab::demo::{DemoReport, Plan, run_with};
+use slotproof::lab::torture::linearizable::lost_in_partition;
 use slotproof::report::check::limits::Limits;
 use slotproof::report::check::{Method, News, Run, Status, property_in_words};
 use slotproof_model::check::scenario::{Evidence, Scenario};
@@ -67,7 +68,13 @@ pub(crate) struct Demo {
 }
 
 pub(crate) fn run(args: &Demo) -> Exit {
-    match all(args) {
+    // These two clusters mostly wait, so they run beside the rest.
+    let partition = |is_on| lost_in_partition(&std::env::current_exe()?, is_on);
+    let result = std::thread::scope(|scope| {
+        let threads = [false, true].map(|is_on| scope.spawn(move || partition(is_on)));
+        all(args, || threads.map(|it| it.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))))
+    });
+    match result {
         Ok(true) => Exit::Success,
         Ok(false) => Exit::Failure,
         Err(e) => {
@@ -77,7 +84,10 @@ pub(crate) fn run(args: &Demo) -> Exit {
     }
 }
 
-fn all(args: &Demo) -> Result<bool, Box<dyn std::error::Error>> {
+fn all(
+    args: &Demo,
+    partitions: impl FnOnce() -> [std::io::Result<(usize, usize)>; 2],
+) -> Result<bool, Box<dyn std::error::Error>> {
     let mut good = true;
     out::line(
         "1. Model-check the cluster protocol of Redis 7.0: try every order of events in small clusters.",
@@ -133,6 +143,16 @@ fn all(args: &Demo) -> Result<bool, Box<dyn std::error::Error>> {
             good = false;
             out::line(format_args!("   MISMATCH: {difference}"));
         }
+    }
+    out::line(
+        "\n5. Separate a master from five other servers while a client writes to it, until its replica takes over.",
+    );
+    for (setting, result) in ["no: ", "yes:"].into_iter().zip(partitions()) {
+        let (acknowledged, lost) = result?;
+        good &= lost == 0 || setting == "no: ";
+        out::line(format_args!(
+            "   cluster-linearizable {setting} {lost} of {acknowledged} acknowledged writes were lost."
+        ));
     }
     out::line(if good { "\nEverything is as expected." } else { "\nNOT everything is as expected." });
     let tool = if std::env::var_os("CARGO").is_some() { "cargo run -p slotproof --" } else { "slotproof" };

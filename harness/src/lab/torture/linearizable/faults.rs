@@ -40,6 +40,8 @@ pub enum Fault {
     DiskLost,
     /// The files of a node can't grow.
     DiskFull,
+    /// The files of a replica can't grow, and a moment later its whole shard is killed.
+    FullAndKilled,
     /// A node is lost permanently. It is forgotten, and a new one takes its place.
     Replaced,
     /// A master and a replica of another shard are killed.
@@ -59,7 +61,10 @@ pub enum Fault {
 impl Fault {
     /// Whether all slots must be served again within two node timeouts.
     pub(super) fn limits_outage(self) -> bool {
-        !matches!(self, Self::Split | Self::LastCopy | Self::ShardPower | Self::AllKilled)
+        !matches!(
+            self,
+            Self::Split | Self::LastCopy | Self::ShardPower | Self::FullAndKilled | Self::AllKilled
+        )
     }
 }
 
@@ -84,7 +89,8 @@ impl Strike<'_> {
     fn outlast(&mut self) -> io::Result<()> {
         let now = Instant::now();
         wait_for("all slots are served during the fault", || Ok((self.is_served)(now)))?;
-        self.last(3);
+        // Without the setting, a master goes on serving until the others have replaced it.
+        self.last(if self.rig.shape.is_on { 3 } else { 30 });
         Ok(())
     }
 
@@ -160,6 +166,12 @@ impl Strike<'_> {
                 self.rig.node(victim).fill_disk()?;
                 self.outlast()?;
                 return self.rig.node(victim).free_disk();
+            }
+            Fault::FullAndKilled => {
+                self.rig.node(replica).fill_disk()?;
+                self.last(1);
+                self.kill(&members);
+                self.start(&members)?;
             }
             Fault::Replaced => return self.replace(victim, shard),
             Fault::LastCopy | Fault::ShardPower => {

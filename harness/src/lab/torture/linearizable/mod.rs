@@ -8,6 +8,7 @@ mod clients;
 mod faults;
 mod history;
 mod network;
+mod partition;
 mod rig;
 
 use std::collections::BTreeMap;
@@ -22,6 +23,7 @@ use self::clients::{OBJECTS, Work};
 pub use self::faults::Fault;
 use self::faults::Strike;
 pub use self::network::{Network, Traffic};
+pub use self::partition::lost_in_partition;
 pub use self::rig::{Rig, SHARDS, Shape, first_slot};
 use super::rounds::in_parallel;
 use crate::admin::resp::Value;
@@ -30,7 +32,7 @@ use crate::lab::conform::conform;
 use crate::lab::random::Random;
 
 /// The number of rounds on one cluster.
-const SERIES_ROUNDS: u64 = 20;
+const SERIES_ROUNDS: u64 = 21;
 /// The slot that is handed over. The first slot of each shard stays.
 const MOVING_SLOT: u16 = 7;
 const READ_LIMIT: Duration = Duration::from_secs(10);

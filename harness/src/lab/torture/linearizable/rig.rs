@@ -167,6 +167,11 @@ impl Rig {
         file.set_len(kept.min(file.metadata()?.len()))
     }
 
+    /// Gives a node this boot id from its next start on.
+    pub fn set_boot_id(&mut self, at: usize, id: u32) {
+        self.process(at).boot_id = Some(id);
+    }
+
     /// Returns the size of the file that takes the writes of a node.
     pub fn written(&self, at: usize) -> io::Result<u64> {
         self.last_file(at)?.map_or(Ok(0), |path| Ok(path.metadata()?.len()))

@@ -1,0 +1,68 @@
+//! What the tool knows of the guarantee.
+
+use std::io;
+
+use slotproof::lab::torture::linearizable::lost_in_partition;
+
+use super::*;
+use crate::foreign_input;
+
+fn said(line: &str) -> String {
+    let (_, text) = foreign_input::run(&Vec::from_iter(line.split(' ')));
+    Vec::from_iter(text.split_whitespace()).join(" ")
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_plan_knows_the_guarantee_and_its_limits() -> io::Result<()> {
+    const GUARANTEE: &str = "The shards are linearizable";
+    let rig = start_patient()?;
+    let (master, replica) = (rig.node(0).address(), rig.node(3).address());
+    let reshard = format!("reshard {master} --to {} --ranges 0-9", rig.network.name(1));
+    for line in [reshard.clone(), format!("failover {replica}"), format!("failover {replica} --force")] {
+        let text = said(&format!("plan {line}"));
+        let has_excuse = text.contains("had not sent") || text.contains("A failover loses");
+        assert!(
+            text.contains(" SAFE against")
+                && !text.contains("NOT SAFE")
+                && text.contains(GUARANTEE)
+                && !has_excuse,
+            "{text}"
+        );
+    }
+    let text = said(&format!("plan failover {replica} --takeover --crashes 0"));
+    assert!(
+        text.contains("NOT SAFE") && text.contains("gives the guarantee") && !text.contains(GUARANTEE),
+        "{text}"
+    );
+    for command in ["plan", "cluster"] {
+        let text = said(&format!(
+            "{command} {reshard} --migration key-by-key{}",
+            if command == "plan" { "" } else { " --yes" }
+        ));
+        assert!(text.contains("move only by hand-over"), "{text}");
+    }
+
+    rig.node(3).ask("CONFIG SET cluster-linearizable no")?;
+    rig.network.isolate(&[3]);
+    insist(&rig, &["SET", &key(), "1"])?;
+    rig.network.heal(false);
+    shows(&rig, 3, "view_is_member", "0")?;
+    wait_for("the audit finds the replica", || {
+        Ok(said(&format!("audit {master}")).contains("replica-not-member"))
+    })?;
+    assert!(said(&format!("plan failover {replica} --force")).contains("no member of its shard"));
+    assert!(
+        said(&format!("plan {reshard}")).contains("does not fail permanently before a replica is a member")
+    );
+    Ok(())
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_same_partition_loses_writes_only_without_the_setting() -> io::Result<()> {
+    let [(_, without), (acknowledged, with)] =
+        [lost_in_partition(tool(), false)?, lost_in_partition(tool(), true)?];
+    assert!(without > 0 && with == 0 && acknowledged > 0, "{without}, {with} of {acknowledged}");
+    Ok(())
+}
