@@ -17,6 +17,7 @@ OUTPUTS = {
     "bench": ("Report", "lab/bench/mod.rs"),
     "bench --atomic": ("Report", "lab/bench/atomic.rs"),
     "bench --life-cycle": ("Report", "lab/bench/life.rs"),
+    "bench --linearizable": ("Report", "lab/bench/linearizable.rs"),
     "bench --reshard": ("Report", "lab/bench/reshard.rs"),
     "check": ("Json", "cli/spread/mod.rs"),
     "check --compare": ("Vec<Column>", "cli/table.rs"),

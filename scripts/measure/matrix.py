@@ -18,6 +18,7 @@ FAULTS = {
     "failure": "a permanent failure",
     "partition": "a partition",
 }
+LINEARIZABLE = "hand-over, `cluster-linearizable`"
 # If a run does not replay, the fault strikes only the source, and then only the target.
 VICTIMS = [NODES, ["A"], ["B"]]
 # A search that has not ended in this time gives way to a sample of this number of schedules.
@@ -87,6 +88,8 @@ def matrix(programs: Programs) -> Blocks:
         row = [cells[Case(method, server, fault)] for fault in FAULTS]
         full.append([name, server.title, *(cell.in_full for cell in row)])
         short.append([name, server.title, *(cell.result for cell in row)])
+    for rows_so_far, last in zip([full, short], linearizable_row(programs)):
+        rows_so_far.append(last)
     heading = ["method", "server", *FAULTS.values()]
     return {"matrix": table(heading, full), "matrix-in-short": table(heading, short)}
 
@@ -123,3 +126,25 @@ def holds(world: Path, output: str, schedules: int) -> Cell:
         count = "one schedule" if schedules == 1 else f"{schedules} schedules"
         return Cell("holds in a sample", f"{count}, {int(verdict[1]):,} states", world)
     return Cell("holds", f"all {int(verdict[1]):,} states", world)
+
+
+def linearizable(programs: Programs) -> Blocks:
+    """Searches only the last row again, and keeps the others."""
+    full, short = linearizable_row(programs)
+    blocks = {}
+    for block, page, row in [("matrix", "docs/check/ordinary.md", full), ("matrix-in-short", "README.md", short)]:
+        text = (ROOT / page).read_text().split(f"<!-- measured: {block} -->")[1].split("<sub>")[0]
+        kept = [line for line in text.strip().splitlines() if not line.startswith(f"| {LINEARIZABLE} |")]
+        blocks[block] = "\n".join([*kept, f"| {' | '.join(row)} |"])
+    return blocks
+
+
+def linearizable_row(programs: Programs) -> tuple[list[str], list[str]]:
+    """These worlds excuse no loss, and take messages in one order."""
+    cells = []
+    for fault in FAULTS:
+        output = run(programs.tool, "prove", "--world", f"ordinary-{fault}").output
+        states = int(re.findall(r"linearizable in all (\d+) states", output)[0])
+        cells.append(f"[no loss at all in a sample](../design/views.md#the-worlds): one order, {states:,} states")
+    start = [LINEARIZABLE, "Slotproof"]
+    return start + cells, start + ["no loss at all in a sample"] * len(cells)

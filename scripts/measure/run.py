@@ -34,6 +34,7 @@ TIMES: dict[str, Subject] = {
     "growth": serving.growth,
     "life-cycle": serving.life_cycle,
     "hand-over": serving.hand_over,
+    "linearizable": serving.linearizable,
     "criterion": serving.criterion,
     "failover": clusters.failover,
     "plans": clusters.plans,
@@ -49,6 +50,8 @@ TIMES: dict[str, Subject] = {
 COUNTS: dict[str, Subject] = {
     "partial-order": checker.partial_order,
     "matrix": matrix.matrix,
+    "matrix-linearizable": matrix.linearizable,
+    "linearizable-faults": suites.linearizable_faults,
     "losses": clusters.losses,
     "batches": clusters.batches,
     "repairs": clusters.repairs,

@@ -7,7 +7,7 @@ from pathlib import Path
 from statistics import median
 from typing import Any
 
-from common import Blocks, Figures, Programs, Server, in_turns, number, run, table
+from common import Blocks, Failed, Figures, Programs, Server, in_turns, number, run, table
 from launch import folder, started
 
 PROCESSOR_TIME = ": processor time, server"
@@ -237,3 +237,20 @@ def criterion(_: Programs) -> Blocks:
     return {
         "slot-lookup": f"{mixes}\n\n{table(heading, rows)}\n\n{took}"
     }
+
+
+def linearizable(programs: Programs) -> Blocks:
+    etcd = os.environ.get("SLOTPROOF_ETCD")
+    if not etcd:
+        raise Failed('etcd is missing: run eval "$(SLOTPROOF_LONG=1 scripts/install-peers)"')
+    rows = bench(programs, "--linearizable", "--etcd", etcd)["rows"]
+    names = {"slotproof": "Slotproof", "redis-server": "Redis", "valkey-server": "Valkey", "etcd": "etcd"}
+
+    def cells(row: Any) -> list[str]:
+        program, version = row["server"].split()
+        server = names[program] if program == "slotproof" else f"{names[program]} {version}"
+        figures = [row[name] for name in ["requests_per_second", "p50_ms", "p99_ms", "processor_us"]]
+        return [row["command"], server, row["mode"], *map(number, figures)]
+
+    heading = ["", "server", "mode", "requests a second", "median, ms", "99th percentile, ms", "processor time, µs"]
+    return {"linearizable": table(heading, [cells(row) for row in rows])}

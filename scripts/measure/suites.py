@@ -122,3 +122,10 @@ def mutants(_: Programs) -> Blocks:
     endless = sum(rest.startswith("(no end)") for _, rest in found)
     text = table([f"of {len(found)} mutants", "noticed first by"], rows)
     return {"mutants": f"{text}\n\nWith {endless} of the mutants, the check does not end."}
+
+
+def linearizable_faults(programs: Programs) -> Blocks:
+    output = run(programs.tool, "torture", "linearizable", "--rounds", 500, "--minutes", 120, "--clusters", 5).output
+    rows = re.findall(r"^(\w+) +(\d+) +(\d+) ms$", output, re.MULTILINE)
+    totals = output[output.index("500 rounds with") :].strip()
+    return {"linearizable-faults": f"{table(['fault', 'rounds', 'longest outage, ms'], rows)}\n\n{totals}"}

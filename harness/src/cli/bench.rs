@@ -112,12 +112,12 @@ fn all(args: &Bench) -> io::Result<()> {
     }
     if args.linearizable {
         let sizes = (args.rounds, args.requests.div_ceil(5));
-        let rows =
+        let report =
             linearizable::compare(&contestants, args.etcd.as_deref(), sizes, |text| out::progress(text))?;
         out::passed();
         match args.json {
-            true => out::line(serde_json::to_string_pretty(&serde_json::json!({ "rows": rows }))?),
-            false => table_of_shards(&rows),
+            true => out::line(serde_json::to_string_pretty(&report)?),
+            false => table_of_shards(&report.rows),
         }
         return Ok(());
     }

@@ -69,6 +69,14 @@ pub struct Row {
     pub processor_us: f64,
 }
 
+/// The result of a comparison.
+#[derive(Clone, Debug, Serialize)]
+#[non_exhaustive]
+pub struct Report {
+    /// The rows of SET, and then those of GET.
+    pub rows: Vec<Row>,
+}
+
 /// The four figures of a [`Row`], for SET and for GET.
 type Figures = [[f64; 4]; 2];
 
@@ -81,7 +89,7 @@ pub fn compare(
     etcd: Option<&Path>,
     (rounds, requests): (u32, u64),
     mut told: impl FnMut(&str),
-) -> io::Result<Vec<Row>> {
+) -> io::Result<Report> {
     use Mode::{Linearizable, LinearizableWithFsync, Plain, Wait, WaitAof};
     type Measure<'a> = Box<dyn Fn() -> io::Result<Figures> + 'a>;
     let mut shards: Vec<(String, &'static str, Measure<'_>)> = Vec::new();
@@ -124,7 +132,7 @@ pub fn compare(
             });
         }
     }
-    Ok(rows)
+    Ok(Report { rows })
 }
 
 /// The third node only votes.
