@@ -196,3 +196,17 @@ fn bench_names_a_server_that_is_not_there() -> io::Result<()> {
     assert!(out.stderr.contains("running no-such-server: No such file"), "{}", out.text());
     Ok(())
 }
+
+#[test]
+#[ignore = "long: 20 s, needs Valkey 9.1"]
+fn bench_measures_a_linearizable_shard_beside_wait() -> io::Result<()> {
+    let Program::Compatible(peer) = valkey() else { unreachable!("a peer has a path") };
+    let line = format!("bench --linearizable --rounds 1 --requests 5000 --json --against {}", peer.display());
+    let out = run(&tool().to_string_lossy(), &Vec::from_iter(line.split(' ')), "", Duration::from_secs(600))?;
+    let report: Value = serde_json::from_str(&out.success()?.stdout)?;
+    let rows = report["rows"].as_array().expect("rows");
+    let count = |command: &str| rows.iter().filter(|row| row["command"] == command).count();
+    assert_eq!((count("SET"), count("GET")), (8, 4), "{report}");
+    assert!(rows.iter().all(|row| row["p99_ms"].as_f64() > Some(0.0)), "{report}");
+    Ok(())
+}

@@ -38,8 +38,9 @@ impl NodeState {
             }
             self.tell_shard();
             let departs = !self.is_master() && !self.is_member() && self.views_mut().next_master.is_some();
-            // A deposed master stays stopped until it knows its successor.
-            let is_free = !self.is_master() || view.master.node == self.me;
+            // A deposed master stays stopped until it knows its successor, and that must have taken over.
+            let is_free =
+                self.is_master() == (view.master.node == self.me) || !self.is_master() && !self.is_member();
             if view.is_last && is_free || departs {
                 self.depart(cx);
             }
@@ -56,6 +57,10 @@ impl NodeState {
     fn take_role(&mut self, view: &View, cx: &mut StepContext<'_>) -> bool {
         let (master, was_master) = (view.master.node, self.is_master());
         if master == self.me && !was_master && self.leads_view() {
+            // The terms of a hand-over can arrive during my ballot. I must not claim its slots in doubt.
+            if self.awaits_outcome(cx) {
+                return false;
+            }
             let (me, former) = (self.my_index(), self.myself().master);
             let of_table = former.and_then(|id| self.peer(&id)).map(|peer| peer.slots.clone());
             if mistake!(self.views_mut(), TakesSlotsOfTable) {
@@ -172,7 +177,8 @@ impl NodeState {
     /// nothing to it, and changes no slot that its successor could miss.
     pub(crate) fn tell_shard(&mut self) {
         let Some(Views { is_untold: true, slots: Some(slots), .. }) = self.views.as_deref() else { return };
-        if let Some(view) = self.shard_view().filter(|_| self.leads_view() && self.successor().is_none()) {
+        let writes = self.is_master() && self.leads_view() && self.successor().is_none();
+        if let Some(view) = self.shard_view().filter(|_| writes) {
             let notice = Notice::View { view: Box::new(view.clone()), slots: slots.clone() };
             self.emit(JobEffect::TellReplicas(notice));
             self.views_mut().is_untold = false;

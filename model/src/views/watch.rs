@@ -375,3 +375,33 @@ fn boot_change(views: &Views, facts: &Facts<'_>) -> Option<Input> {
     };
     (needed != views.boot).then_some(Input::Boot(needed))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failed_fsync_saves_a_boot_id_that_matches_nothing() {
+        let (views, gate) = (Views { copy: 1, boot: Some(7), ..Views::default() }, &Gate::default());
+        let change = |may_lack_writes| {
+            let log = Log { is_on: true, is_listed: true, may_lack_writes, written: 1, ..Log::default() };
+            let facts = Facts {
+                now: 0,
+                node_timeout_ms: 1000,
+                random: 0,
+                boot: 7,
+                log: (log, 1),
+                syncs_each_write: false,
+                is_saved: true,
+                lacks_write: false,
+                is_replaced: false,
+                offset: 0,
+                has_confirmed_all: true,
+                gate,
+                feeds: &[],
+            };
+            boot_change(&views, &facts)
+        };
+        assert_eq!([change(false), change(true)], [None, Some(Input::Boot(Some(0)))]);
+    }
+}

@@ -343,6 +343,10 @@ fn take_job(
 /// Ends the examination of a step that has changed the state.
 fn look_at_jobs(lane: &mut TraceCursor, jobs: &mut Jobs, report: &mut Report) {
     let replay = &mut lane.replay;
+    let me = replay.state().myself();
+    if replay.state().shard_view().is_some() && me.is_master() && !replay.before().myself().is_master() {
+        lane.taken_over.push((me.config_epoch, me.slots.clone()));
+    }
     if let Some(text) = jobs.step(replay.before(), replay.state(), &mut report.coverage) {
         report.violations.push(format!("{}, step {}: {text}", replay.name(), replay.steps()));
     }

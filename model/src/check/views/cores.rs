@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash, Hasher};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use crate::check::spec::{Cause, RealStep, check_step};
 use crate::config::{Config, Keyspace};
 use crate::effect::{Effect, Effects};
 use crate::input::Input;
@@ -82,8 +83,8 @@ pub(super) struct Stepped {
     pub(super) duty: Duty,
     /// Whether it executes requests for the key.
     pub(super) serves: bool,
-    /// Whether it has changed a view, a vote, its name or its slots without an fsync.
-    pub(super) is_unsaved: bool,
+    /// What no step may do.
+    pub(super) wrong: Option<String>,
 }
 
 struct OneKey(bool);
@@ -133,11 +134,23 @@ impl Cores {
         let kind = RequestKind { write: true, ..RequestKind::default() };
         let route = core.route_table(&self.config).route(kind, [SLOT], |slot| *slot, |_| has_key);
         let is_saved = out.0.first() == Some(&Effect::Persist { fsync: true });
+        let of_jobs = core.take_job_effects();
+        let cause = match given {
+            Given::Bus(input) => Some(Cause::Bus(input)),
+            Given::Job(input) => Some(Cause::Job(input)),
+            Given::Restart => None,
+        };
+        let step = cause.map(|cause| RealStep::new(&self.config, cause, [before, &core], &out.0, &of_jobs));
+        let wrong = match step.and_then(|step| check_step(&step, &[SLOT][..has_key.into()]).err()) {
+            Some(why) => Some(format!("a step leaves the specification of the hand-over: {why}")),
+            None => (!is_saved && core.saved_views() != before.saved_views())
+                .then(|| "a node has changed its views without an fsync".into()),
+        };
         Stepped {
-            of_jobs: core.take_job_effects(),
+            of_jobs,
             duty: core.duty(true),
             serves: route == Route::Serve,
-            is_unsaved: !is_saved && core.saved_views() != before.saved_views(),
+            wrong,
             effects: out.0,
             core: Shared::new(core),
         }

@@ -23,6 +23,8 @@ mod shell;
 mod state;
 mod steps;
 mod table;
+#[cfg(test)]
+mod tests;
 mod worlds;
 
 pub use search::Explored;

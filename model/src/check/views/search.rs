@@ -34,14 +34,14 @@ pub struct Explored {
 }
 
 #[derive(Clone, Debug, PartialEq)]
-enum Action {
+pub(super) enum Action {
     Step(Step),
     /// The faults end, and this node fails.
     Rest(Option<usize>),
 }
 
-struct Search {
-    setting: Setting,
+pub(super) struct Search {
+    pub(super) setting: Setting,
     start: State,
 }
 
@@ -66,8 +66,7 @@ impl ViewWorld {
     pub fn walk(&self, seeds: core::ops::Range<u64>, mistake: Option<Mistake>) -> Result<Explored, Broken> {
         let (search, mut steps) = (Search::new(self, mistake), 0);
         for seed in seeds {
-            let (mut random, mut run, mut taken) =
-                (Random::new(seed, 0), search.run(&search.start), Vec::new());
+            let (mut random, mut run, mut taken) = (Random::new(seed, 0), search.first_run(), Vec::new());
             let (calm, length) = (2 + random.below(30), random.index(MOST_STEPS));
             while run.s.wrong.is_none() && taken.len() < length {
                 let (due, free) = (run.due_steps(), run.free_steps());
@@ -138,7 +137,7 @@ impl Run<'_> {
 
 impl Search {
     /// Starts the nodes, and lets the real rules give them their views.
-    fn new(world: &ViewWorld, mistake: Option<Mistake>) -> Self {
+    pub(super) fn new(world: &ViewWorld, mistake: Option<Mistake>) -> Self {
         let (slots, rules) = (ViewWorld::SLOTS, Rules::hardened());
         let config = Config {
             slots,
@@ -191,6 +190,10 @@ impl Search {
         Self { setting, start }
     }
 
+    pub(super) fn first_run(&self) -> Run<'_> {
+        self.run(&self.start)
+    }
+
     fn run(&self, s: &State) -> Run<'_> {
         Run { setting: &self.setting, s: s.clone(), has_bus: self.setting.world.has_bus }
     }
@@ -203,7 +206,7 @@ impl Search {
     }
 
     fn story(&self, actions: Vec<Action>) -> Broken {
-        let (mut run, mut steps) = (self.run(&self.start), Vec::new());
+        let (mut run, mut steps) = (self.first_run(), Vec::new());
         for action in actions {
             steps.push(match &action {
                 Action::Step(step) => run.words(step),

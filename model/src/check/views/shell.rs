@@ -58,9 +58,7 @@ impl Run<'_> {
         if node.gate.set_duty(stepped.duty.clone()) {
             (node.held, node.tickets, node.unmarked) = Default::default();
         }
-        if stepped.is_unsaved {
-            self.s.fail("a node has changed its views without an fsync");
-        }
+        stepped.wrong.iter().for_each(|why| self.s.fail(why));
         if before.has_named_copy() && !stepped.core.has_named_copy() {
             self.lose_data(n);
         }
