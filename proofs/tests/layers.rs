@@ -43,6 +43,7 @@ const LAYERS: &[Layers] = &[
             "protocol/own_rule.rs -> migration",
             "protocol/own_rule/jobs.rs -> migration",
             "state/fields.rs -> views",
+            "migration/step.rs -> views",
             "migration/vocabulary.rs -> views",
             "migration/words.rs -> views",
             "input.rs -> protocol",

@@ -20,7 +20,7 @@ const SLOW: [(&str, usize); 9] = [
     ("power-without-boot-id", 162_414),
     ("power-with-fsync", 14_429),
     ("recovery-from-power", 10_521),
-    ("handover", 207_549),
+    ("handover", 207_855),
     ("first-view", 254_910),
 ];
 const LONG: [(&str, usize); 5] = [

@@ -11,7 +11,7 @@ use slotproof_model::views::Mistake;
 use super::*;
 
 /// The commands that the manual exempts. Their replies show no data.
-const EXEMPT: &str = "acl asking auth bgrewriteaof bgsave client cluster command config discard echo failover hello \
+const EXEMPT: &str = "acl asking auth bgrewriteaof bgsave client cluster command config dbsize discard echo failover hello \
     info lastsave latency module monitor multi ping psubscribe psync pubsub punsubscribe quit readonly readwrite \
     replconf replicaof reset role save script select shutdown slaveof slowlog ssubscribe subscribe sunsubscribe sync \
     time unsubscribe unwatch watch";
@@ -47,7 +47,7 @@ impl Sent {
 fn a_stopped_replica_holds_each_command_that_is_not_exempt() -> io::Result<()> {
     let (rig, key) = (start_patient()?, key());
     let Value::Array(commands) = rig.node(0).ask("COMMAND")? else { panic!("a list of commands") };
-    let mut lines = Vec::from(["CLUSTER COUNTKEYSINSLOT 0", "CLUSTER GETKEYSINSLOT 0 1"].map(String::from));
+    let mut lines = Vec::from(["CLUSTER GETKEYSINSLOT 0 1"].map(String::from));
     for command in &commands {
         let Value::Array(about) = command else { panic!("{command:?}") };
         let (name, Value::Int(arity)) = (about[0].text().unwrap(), &about[1]) else { panic!("{about:?}") };

@@ -102,6 +102,9 @@ fn a_master_that_cannot_write_its_file_gives_way() -> io::Result<()> {
     rig.node(0).fill_disk()?;
     insist(&rig, &["SET", &key(), "1"])?;
     has_members(&rig, &[3])?;
+    wait_for("the former master redirects", || {
+        Ok(error_of(&rig, 0, &format!("GET {}", key())).contains("MOVED"))
+    })?;
     rig.node(0).free_disk()?;
     rig.wait_ready()
 }

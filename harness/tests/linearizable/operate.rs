@@ -2,10 +2,12 @@
 
 use std::io;
 
+use slotproof::lab::cluster::Cluster;
 use slotproof::lab::torture::linearizable::lost_in_partition;
 
 use super::*;
 use crate::foreign_input;
+use crate::support::{done, refused, slotproof};
 
 fn said(line: &str) -> String {
     let (_, text) = foreign_input::run(&Vec::from_iter(line.split(' ')));
@@ -65,4 +67,40 @@ fn the_same_partition_loses_writes_only_without_the_setting() -> io::Result<()> 
         [lost_in_partition(tool(), false)?, lost_in_partition(tool(), true)?];
     assert!(without > 0 && with == 0 && acknowledged > 0, "{without}, {with} of {acknowledged}");
     Ok(())
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_tool_names_what_a_new_node_or_a_pair_lacks() -> io::Result<()> {
+    let mut cluster = Cluster::start(
+        2,
+        &slotproof(),
+        &["--cluster-linearizable", "yes", "--repl-diskless-sync-delay", "0"],
+        false,
+    )?;
+    cluster.form(1)?;
+    let other = Cluster::start(1, &slotproof(), &["--appendonly", "yes"], false)?;
+    let [master, replica, new] =
+        [&cluster.nodes[0], &cluster.nodes[1], &other.nodes[0]].map(|it| it.address());
+    cluster.nodes[1].ask(&format!("CLUSTER REPLICATE {}", cluster.nodes[0].id()?))?;
+    wait_for("the replica says why", || {
+        Ok(cluster.nodes[1].info("cluster_view_waits_for")?.contains("third node"))
+    })?;
+    refused(&["failover", &replica], "needs a third node");
+    refused(&["replace", &master, &new, "--yes"], "lacks cluster-linearizable");
+    assert!(done(&["add-node", &new, &master])?.text().contains("lacks cluster-linearizable"));
+    refused(
+        &["reshard", &master, "--to", &new, "--ranges", "0-9", "--yes"],
+        &format!("the shard of {new} is not"),
+    );
+    assert!(said(&format!("audit {master}")).contains(&format!("the master {new} lacks the setting")));
+
+    other.nodes[0].ask("CONFIG SET cluster-linearizable yes")?;
+    cluster.wait("the replica is a member", |it| Ok(it.nodes[1].info("cluster_view_ready")? == "1"))?;
+    assert!(
+        !said(&format!("audit {master}")).contains("master-not-replaceable"),
+        "one master needs no majority of masters"
+    );
+    cluster.nodes[0].terminate()?;
+    cluster.nodes[1].ask("SET k 1").map(drop)
 }

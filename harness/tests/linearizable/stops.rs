@@ -17,7 +17,7 @@ fn says_why(rig: &Rig, at: usize, name: &str, words: &str) -> io::Result<()> {
     let (status, text) = foreign_input::run(&["audit", &rig.node(at).address()]);
     let text = Vec::from_iter(text.split_whitespace()).join(" ");
     let has_all = ["shard-stopped", words, "--takeover"].iter().all(|it| text.contains(it));
-    assert!(status != 0 && has_all, "{text}");
+    assert!(status != 0 && has_all && !text.contains("refused-request"), "{text}");
     Ok(())
 }
 
@@ -140,5 +140,30 @@ fn takeover_takes_no_slot_that_a_handover_has_moved() -> io::Result<()> {
     has_members(&rig, &[3])?;
     assert_eq!(rig.shard_of(0, 3)?[0], 1);
     assert_eq!(insist(&rig, &["GET", &key()])?, bulk("moved"));
+    Ok(())
+}
+
+#[test]
+#[ignore = "slow"]
+fn other_shards_say_why_a_whole_shard_is_down() -> io::Result<()> {
+    let mut rig = start()?;
+    [0, 3].into_iter().for_each(|at| rig.process(at).kill());
+    says_why(&rig, 1, "member-down", "Start that node")
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_tool_lets_no_empty_master_take_over_from_a_replica_with_keys() -> io::Result<()> {
+    let mut rig = start()?;
+    insist(&rig, &["SET", &key(), "1"])?;
+    rig.network.isolate(&[0, 3]);
+    rig.cut_power(3, None)?;
+    rig.lose_disk(0, false)?;
+    rig.network.heal(true);
+    [0, 3].into_iter().try_for_each(|at| rig.process(at).restart())?;
+    [0, 3].into_iter().try_for_each(|at| shows(&rig, at, "view_stop", "no-member"))?;
+    crate::support::refused(&["failover", &rig.node(0).address(), "--takeover"], "--discard-last-copy");
+    crate::support::done(&["failover", &rig.node(3).address(), "--takeover"])?;
+    assert_eq!(insist(&rig, &["GET", &key()])?, bulk("1"));
     Ok(())
 }

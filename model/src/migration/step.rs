@@ -11,6 +11,7 @@ use crate::protocol::own_rule::jobs::is_for_own_rule;
 use crate::protocol::step::{StepContext, mutation};
 use crate::state::NodeState;
 use crate::state::own_rule::{AnyInput, Around};
+use crate::views;
 
 impl NodeState {
     /// Takes one input of the jobs, like [`Self::step`]. The shell executes `out`, and then
@@ -31,7 +32,8 @@ impl NodeState {
     /// Takes one input like [`Self::job_step`], and saves its result like [`Self::step_and_save`].
     ///
     /// If `save` fails, the step is taken back, as if its input had been lost. A command is answered with
-    /// the error, and the job of the input fails if it still may. Only what my master has settled or told of its view is kept.
+    /// the error, and the job of the input fails if it still may. Only a chosen view, and what my master has
+    /// settled, is kept.
     pub fn job_step_and_save(
         &mut self,
         config: &Config,
@@ -44,8 +46,9 @@ impl NodeState {
         self.job_step(config, input.clone(), keys, out);
         let Some(&Effect::Persist { fsync }) = out.0.get(start) else { return };
         let Err(why) = save(self, fsync) else { return };
-        if let JobInput::FromMaster(Notice::Settled { .. } | Notice::View { .. }) | JobInput::Loaded(_) =
-            input
+        if let JobInput::FromMaster(Notice::Settled { .. } | Notice::View { .. })
+        | JobInput::Loaded(_)
+        | JobInput::View(views::Input::Called(_, views::Call::Chosen(_))) = input
         {
             return self.keep_unsaved(start, out);
         }

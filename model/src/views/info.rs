@@ -1,5 +1,6 @@
 //! What CLUSTER INFO shows of the views.
 
+use super::voters::LEAST_VOTERS;
 use crate::state::NodeState;
 use crate::types::id::NodeId;
 
@@ -48,11 +49,27 @@ impl NodeState {
         let has_heard = self.is_master() || self.status_of(&view.master.node).is_some();
         self.is_member()
             && self.state_ok
+            && self.is_master() == self.leads_view()
             && is_current
             && has_heard
             && self.stop().is_none()
             && self.resigns_from().is_none()
             && !self.is_choosing_view()
+    }
+
+    /// Returns what keeps a replica from becoming a member, unless time alone ends that.
+    fn obstacle_to_membership(&self) -> Option<&'static str> {
+        self.shard_view().filter(|_| !self.is_member() && !self.is_master())?;
+        let voters = 1 + self
+            .others()
+            .iter()
+            .filter(|id| self.has_setting(id) || self.status_of(id).is_none())
+            .count();
+        match self.wants_views() {
+            false => Some("cluster-linearizable yes at this node"),
+            true => (voters < LEAST_VOTERS)
+                .then_some("a third node with cluster-linearizable yes, which has to vote"),
+        }
     }
 
     /// Returns the further lines of CLUSTER INFO. A node that has nothing to do with views has none.
@@ -68,6 +85,7 @@ impl NodeState {
             (None, None) => "off",
         };
         let mut fields = vec![("linearizable", state.to_owned())];
+        fields.push(("view_is_wanted", u8::from(self.wants_views()).to_string()));
         if let Some(view) = view {
             fields.push(("view", view.stamp.number.to_string()));
             fields.push(("view_members", names(view.members().map(|member| member.node))));
@@ -75,8 +93,9 @@ impl NodeState {
             fields.push(("view_is_member", u8::from(self.is_member()).to_string()));
         }
         fields.push(("view_ready", u8::from(self.is_ready(is_current)).to_string()));
+        let waits_for = waits_for.or_else(|| self.obstacle_to_membership().map(String::from));
         fields.extend(waits_for.map(|what| ("view_waits_for", what)));
-        if let Some(stop) = self.stop() {
+        if let Some((stop, _)) = self.stop_for_clients() {
             fields.extend([("view_stop", stop.name().to_owned()), ("view_stop_reason", stop.to_string())]);
         }
         fields.iter().map(|(name, value)| format!("cluster_{name}:{value}\r\n")).collect()

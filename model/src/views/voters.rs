@@ -5,7 +5,7 @@ use crate::state::NodeState;
 use crate::types::id::NodeId;
 
 /// Fewer voters could not replace a member.
-const LEAST_VOTERS: usize = 3;
+pub(super) const LEAST_VOTERS: usize = 3;
 
 impl NodeState {
     /// Gives a view of mine its voters. These are all nodes with the setting, and the masters break a tie. A

@@ -53,6 +53,10 @@ pub(super) fn is_call(frame: &[u8]) -> bool {
     is_module && wire::decode(frame).is_ok_and(|message| call_in(&message).is_some())
 }
 
+fn is_chosen_view(call: &JobInput) -> bool {
+    matches!(call, JobInput::View(views::Input::Called(_, views::Call::Chosen(_))))
+}
+
 /// Returns the input for a call about a hand-over or a view, or `None` for any other message.
 pub(super) fn call_in(message: &Message) -> Option<Result<JobInput, &'static str>> {
     let from = message.header.sender;
@@ -88,8 +92,8 @@ impl Cluster {
             .and_then(|call| is_known.then_some(call).ok_or("a call of a hand-over from an unknown node"))
         {
             Err(why) => self.warn_of_call(number, why),
-            // A vote that can't be saved must not be given.
-            Ok(_) if self.unsaved.is_some() => {}
+            // A vote that can't be saved must not be given. A deposed master must still hear of its successor.
+            Ok(call) if self.unsaved.is_some() && !is_chosen_view(&call) => {}
             Ok(call) => {
                 self.traced(|t| t.write(Event::Received { link: number, from, frame: frame_hash(frame) }));
                 if matches!(call, JobInput::View(_)) {

@@ -37,13 +37,20 @@ pub(super) struct Watching {
 
 /// Lets a start without the directives go on with the views that nodes.conf has.
 pub(super) fn keep_settings(core: &NodeState, control: &mut Control) -> Result<(), StartError> {
+    // The setting has turned the file on, so it may have the only data although no directive names it.
+    let needs_file = core.has_named_copy() || control.has_named_aof();
     let config = &mut control.config;
     if core.wants_views() && !config.yes(key::CLUSTER_LINEARIZABLE) {
         config.put(key::CLUSTER_LINEARIZABLE, b"yes");
         control.log.notice("cluster-linearizable stays on, until CONFIG SET turns it off at all nodes.");
     }
-    if core.has_named_copy() {
+    if needs_file && !config.yes(key::APPENDONLY) {
         config.put(key::APPENDONLY, b"yes");
+        if !config.yes(key::CLUSTER_LINEARIZABLE) {
+            control.log.notice(
+                "The append-only file of cluster-linearizable stays on, until CONFIG SET appendonly no.",
+            );
+        }
     }
     config.refusal_of_views().map_or(Ok(()), |why| Err(StartError(why.into())))
 }

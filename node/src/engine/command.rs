@@ -132,15 +132,15 @@ const USES_DATA: u32 = 1 << 28;
 const CHANGES_ROLE: u32 = 1 << 29;
 
 /// The commands, with all their subcommands, whose replies neither show data nor acknowledge a change of it.
-/// A server whose replies wait must still answer them, or nobody could see why, and end the wait.
-const WITHOUT_DATA: &str = "acl asking auth bgrewriteaof bgsave client cluster command config discard echo \
+/// A server whose replies wait must still answer them, or nobody could see why, and end the wait. Numbers of
+/// keys are among them, because an operator compares those in a shard that has stopped.
+const WITHOUT_DATA: &str = "acl asking auth bgrewriteaof bgsave client cluster command config dbsize discard echo \
     failover function|kill function|stats hello info lastsave latency memory|doctor memory|help \
     memory|malloc-stats memory|purge memory|stats module monitor multi ping psubscribe psync pubsub \
     punsubscribe quit readonly readwrite replconf replicaof reset role save script select shutdown slaveof \
     slowlog ssubscribe subscribe sunsubscribe sync time unsubscribe unwatch watch";
 /// The exceptions among the subcommands of CLUSTER. The slots of a shard count as its data.
-const WITH_DATA: &str =
-    "addslots addslotsrange countkeysinslot delslots delslotsrange flushslots getkeysinslot";
+const WITH_DATA: &str = "addslots addslotsrange delslots delslotsrange flushslots getkeysinslot";
 
 /// A property of a command that is checked often.
 #[derive(Clone, Copy, Debug)]

@@ -152,7 +152,17 @@ fn of_data(roster: &mut Roster, gives_up_shards: bool) -> io::Result<Vec<Cure>> 
         if let Some(heir) = heir(survey, id, &slots, gives_up_shards && !is_held)?.filter(|_| is_gone) {
             let mut holder = heir.holder()?;
             holder.data.slots = set_of(slots);
-            let way = succession(survey, holder.id, is_displaced || is_held || gives_up_shards)?;
+            let way = match Candidate::ask(survey.peer(&holder.id)?)?.is_member {
+                Some(false) if gives_up_shards => Way::Takeover,
+                Some(false) => {
+                    return Err(failed(format!(
+                        "{0} may lack acknowledged writes, which only its master {id} had. To accept that loss: slotproof \
+                         cluster failover {0} --takeover. Then run this command again",
+                        survey.called(&holder.id)
+                    )));
+                }
+                _ => succession(survey, holder.id, is_displaced || is_held || gives_up_shards)?,
+            };
             cures.push(Cure::Succeed(holder.id, way));
             members.push(holder);
         } else if is_gone

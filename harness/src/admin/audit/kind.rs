@@ -166,7 +166,7 @@ impl From<Further> for About {
             Further::NotLinearizable => (
                 "not-linearizable",
                 Fault,
-                "Nodes have cluster-linearizable, and a shard has no view. Its failover can lose acknowledged writes.",
+                "Some nodes have cluster-linearizable, and a master lacks it or has no view yet. Without a view, a failover can lose acknowledged writes.",
                 &["S6"],
                 "Start the nodes that are down, and give all the same setting: slotproof cluster call ENTRY CONFIG SET \
                  cluster-linearizable yes",

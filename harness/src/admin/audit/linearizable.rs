@@ -1,5 +1,7 @@
 //! Examines the shards of a cluster with `cluster-linearizable`: does each serve, and has it the guarantee?
 
+use std::collections::BTreeMap;
+
 use super::facts::AllFacts;
 use super::kind::Further;
 use super::report::{Detail, Findings};
@@ -8,30 +10,35 @@ use crate::admin::observe::{Link, Reading};
 
 pub(super) fn examine(survey: &Survey, facts: &AllFacts, findings: &mut Findings) {
     let readings = || survey.members.iter().filter_map(|it| Some((it, &facts.get(&it.id)?.reading)));
-    let is_wanted =
-        readings().any(|(_, it)| it.field("cluster_linearizable").is_some_and(|state| state != "off"));
-    for (member, reading) in readings().filter(|_| is_wanted) {
+    if !readings().any(|(_, it)| it.field("cluster_linearizable").is_some_and(|state| state != "off")) {
+        return;
+    }
+    let mut stops = BTreeMap::<String, Vec<String>>::new();
+    for (member, reading) in readings() {
         let address = member.address();
-        let mut add = |kind, text: String| findings.add(kind, Detail::at(&[&address], text));
+        let mut add = |kind, text| findings.add(kind, Detail::at(&[&address], with_addresses(survey, text)));
+        let awaited = reading.view_waits_for().map(|what| format!("waits for {what}"));
         if let Some(why) = reading.sentence("cluster_view_stop_reason") {
-            add(Further::ShardStopped, format!("{address} says: {}", with_addresses(survey, why)));
-        } else if let Some(why) = lack_of_guarantee(member, reading) {
-            add(Further::NotLinearizable, format!("the shard of {address} {}", with_addresses(survey, why)));
+            stops.entry(with_addresses(survey, why)).or_default().push(address);
+        } else if member.is_master() && reading.lacks_linearizable() {
+            add(
+                Further::NotLinearizable,
+                format!("the master {address} lacks the setting, which other nodes have"),
+            );
+        } else if let Some(awaited) =
+            awaited.as_ref().filter(|_| member.is_master() && !member.slots.is_empty())
+        {
+            add(Further::NotLinearizable, format!("the shard of {address} {awaited}"));
         } else if is_late_replica(member, reading, facts) {
-            add(Further::ReplicaNotMember, format!("{address} is no member of its shard"));
+            let why = awaited.or_else(|| reading.lacks_linearizable().then(|| "lacks the setting".into()));
+            let why = why.map(|why| format!(", and {why}")).unwrap_or_default();
+            add(Further::ReplicaNotMember, format!("{address} is no member of its shard{why}"));
         }
     }
-}
-
-fn lack_of_guarantee(member: &Member, reading: &Reading) -> Option<String> {
-    let lacks = member.is_master()
-        && !member.slots.is_empty()
-        && reading.cluster.is_ok()
-        && !reading.is_linearizable();
-    lacks.then(|| match reading.sentence("cluster_view_waits_for") {
-        Some(what) => format!("waits for {what}"),
-        None => "lacks the setting, which other nodes have".into(),
-    })
+    for (why, nodes) in stops {
+        let text = format!("{} says: {why}", nodes[0]);
+        findings.add(Further::ShardStopped, Detail { nodes, text, ..Detail::default() });
+    }
 }
 
 /// A replica without a link is a finding of its own.

@@ -32,6 +32,8 @@ pub(crate) struct Candidate {
     pub(crate) unknown: Option<String>,
     /// Whether its rules are known to let it replace a master without slots.
     pub(crate) replaces_slotless: bool,
+    /// In a linearizable shard, whether it is a member. Only that counts there, and no vote of masters.
+    pub(crate) is_member: Option<bool>,
 }
 
 impl Candidate {
@@ -41,6 +43,7 @@ impl Candidate {
     /// When the connection fails.
     pub(crate) fn ask(peer: &mut Peer) -> io::Result<Self> {
         let reading = Reading::take_sections(peer, &[])?;
+        let reading = if reading.is_slotproof() { Reading::take(peer)? } else { reading };
         Self::with(peer, &reading)
     }
 
@@ -53,6 +56,7 @@ impl Candidate {
             outdated: None,
             unknown: reading.info.as_ref().err().cloned(),
             replaces_slotless: reading.rules(peer)?.is_some_and(|rules| rules.slotless_masters_are_replaced),
+            is_member: reading.is_linearizable().then(|| !reading.is_outside_view()),
         };
         if let Some(silent) = reading.unlinked_seconds() {
             match validity(peer)? {
@@ -75,9 +79,13 @@ impl Candidate {
         }
         let of_failure = || match replica.flags.any(Flags::NOFAILOVER) {
             true => Some("its directive cluster-replica-no-failover is yes".to_string()),
-            false => self.outdated.clone(),
+            false => self.outdated.clone().filter(|_| self.is_member.is_none()),
         };
-        let votes = || too_few_votes(survey, replica, start);
+        let votes = || match self.is_member {
+            Some(true) => too_few_voters(survey, replica, start),
+            Some(false) => Some("it is no member of its shard, so it may lack acknowledged writes".into()),
+            None => too_few_votes(survey, replica, start),
+        };
         self.unapplied.clone().or_else(votes).or_else(|| of_failure().filter(|_| start == Start::Failure))
     }
 
@@ -132,4 +140,13 @@ pub(crate) fn too_few_votes(survey: &Survey, replica: &Member, start: Start) -> 
         () => format!("{} of {all} masters answer", left.len()),
     };
     Some(format!("only {how}, and {needed} have to vote for it"))
+}
+
+/// All nodes of a linearizable cluster vote. With exactly half of them, the masters decide.
+fn too_few_voters(survey: &Survey, replica: &Member, start: Start) -> Option<String> {
+    let left =
+        survey.members.iter().filter(|it| start == Start::Command || Some(it.id) != replica.master).count();
+    let all = survey.members.len() + survey.absent.len();
+    (2 * left < all || 2 * left == all && too_few_votes(survey, replica, start).is_some())
+        .then(|| format!("only {left} of {all} nodes would be left to vote"))
 }

@@ -103,6 +103,21 @@ pub(crate) fn none_ahead(
     )))
 }
 
+/// Fails if a replica has more keys than this master, whose shard is to go on from the master's data.
+pub(crate) fn none_with_more_keys(survey: &Survey, master: NodeId) -> io::Result<()> {
+    let nodes = survey.sight(&[master]);
+    let is_ahead =
+        |id: &&NodeId| leader(**id, &nodes) == master && last_copy(**id, &nodes) == Some(LastCopy::FewerKeys);
+    let Some(replica) = nodes.keys().find(is_ahead).map(|id| quote(&survey.called(id))) else {
+        return Ok(());
+    };
+    Err(failed(format!(
+        "[ERR] This would replace the keys of {replica}, which has more than {}.\nTo keep them: slotproof cluster failover \
+         {replica} --takeover. To give them up, add --discard-last-copy",
+        survey.called(&master)
+    )))
+}
+
 /// Like [`none_ahead`], for the shards between which a repair may move slots. A replica of Redis 8
 /// deletes the keys of a slot that its master gives away, even without a link.
 pub(crate) fn none_ahead_of_repair(survey: &Survey, health: &Health) -> io::Result<()> {

@@ -10,6 +10,7 @@ use super::newcomer::Newcomer;
 use super::shell::quote;
 use super::survey::{Member, Survey, enter};
 use super::{AGREEMENT, JOINING, failed, jobs, within};
+use crate::admin::observe::Reading;
 use crate::admin::reshard::Access;
 
 /// The next step of a replacement.
@@ -76,6 +77,13 @@ impl Replacement {
         let (source, stage) = stage(&survey, old, newcomer.id, joined)?;
         if matches!(stage, Stage::Join | Stage::Replicate) && !newcomer.is_empty()? {
             return Err(newcomer.is_not_empty(""));
+        }
+        if Reading::take(survey.peer(&old)?)?.is_linearizable()
+            && Reading::take(survey.peer(&newcomer.id)?)?.lacks_linearizable()
+        {
+            return Err(failed(format!(
+                "{new} lacks cluster-linearizable yes, so it could not replace the master of a linearizable shard"
+            )));
         }
         Ok(Some(Self { survey, old, new: newcomer.id, source, stage }))
     }

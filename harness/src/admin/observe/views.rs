@@ -15,6 +15,16 @@ impl Reading {
         self.says("cluster_view_is_member", "0")
     }
 
+    /// Whether it is known to lack the setting, or to be a server without it.
+    pub(crate) fn lacks_linearizable(&self) -> bool {
+        self.cluster.is_ok() && !self.says("cluster_view_is_wanted", "1")
+    }
+
+    /// Returns what its shard needs for a view, or it needs to become a member.
+    pub(crate) fn view_waits_for(&self) -> Option<String> {
+        self.sentence("cluster_view_waits_for")
+    }
+
     /// Whether it is the only node of its view.
     pub(crate) fn is_sole_member(&self) -> bool {
         !self.is_outside_view()

@@ -84,6 +84,7 @@ fn add(console: &mut dyn Console, run: &mut Run, wanted: &Add, access: &Access) 
     }
     readiness::Needs::of_steps(&steps).require(&mut survey)?;
     readiness::after_steps(&mut survey, &steps)?.enforce(console)?;
+    super::views::warn_of_setting(console, &mut survey, new.id)?;
     run.require(Goal::Joined(new.id));
     run.intent.goals.extend(master.map(|master| Goal::Follows(new.id, master)));
     send(console, &mut survey, &steps, false)?;

@@ -90,7 +90,10 @@ pub(super) fn promote(
         match (master, way) {
             (Some(master), Way::Agreed) => prepare(console, &mut survey, id, master, consent)?,
             (Some(_), Way::Force | Way::Takeover) => warn(console, &mut survey, id, way)?,
-            // A master refuses the command itself.
+            (None, Way::Takeover) if consent != Consent::Last && views::has_views(&mut survey) => {
+                copies::none_with_more_keys(&survey, id)?;
+            }
+            // Unless its linearizable shard has stopped, a master refuses the command itself.
             (None, _) => {}
         }
         // A takeover has no election, and may keep its epoch.

@@ -21,6 +21,11 @@ pub(super) fn await_member(
     let (address, mut looks) = (survey.called(&replica), 0);
     let has_joined = within(JOINING, || {
         let reading = Reading::take(survey.peer(&replica)?)?;
+        if let Some(what) = reading.view_waits_for().filter(|_| reading.is_outside_view()) {
+            return Err(failed(format!(
+                "{address} cannot become a member of its shard, because it needs {what}"
+            )));
+        }
         looks += 1;
         if looks == 2 {
             console.step(format_args!("Waiting until {address} is a member of its shard"));
@@ -40,7 +45,7 @@ pub(super) fn await_member(
     })
 }
 
-/// Waits until the other replicas of a leaver's shard are members, so that they can take its place.
+/// Waits until those other replicas of a leaver's shard are members that can be, so that they take its place.
 pub(super) fn await_siblings(
     console: &mut dyn Console,
     survey: &mut Survey,
@@ -48,7 +53,12 @@ pub(super) fn await_siblings(
 ) -> io::Result<()> {
     let Some(master) = survey.member(&leaver).and_then(|it| it.master) else { return Ok(()) };
     let siblings = survey.members.iter().filter(|it| it.master == Some(master) && it.id != leaver);
-    Vec::from_iter(siblings.map(|it| it.id)).into_iter().try_for_each(|id| await_member(console, survey, id))
+    for id in Vec::from_iter(siblings.map(|it| it.id)) {
+        if Reading::take(survey.peer(&id)?)?.view_waits_for().is_none() {
+            await_member(console, survey, id)?;
+        }
+    }
+    Ok(())
 }
 
 /// Waits until no shard counts a forgotten node among its voters. The next removal could else leave too few.
@@ -67,4 +77,19 @@ pub(super) fn await_voters(console: &mut dyn Console, survey: &mut Survey, gone:
 pub(super) fn has_views(survey: &mut Survey) -> bool {
     let master = survey.members.iter_mut().find(|it| it.is_master() && !it.slots.is_empty());
     master.is_some_and(|it| Reading::take(&mut it.peer).is_ok_and(|it| it.is_linearizable()))
+}
+
+/// Warns if a node joins a linearizable cluster without the setting.
+pub(super) fn warn_of_setting(
+    console: &mut dyn Console,
+    survey: &mut Survey,
+    node: NodeId,
+) -> io::Result<()> {
+    if has_views(survey) && Reading::take(survey.peer(&node)?)?.lacks_linearizable() {
+        console.warn(format_args!(
+            "{} lacks cluster-linearizable yes. Until it has that, it gets no slots and cannot replace a master.",
+            survey.called(&node)
+        ));
+    }
+    Ok(())
 }

@@ -174,9 +174,14 @@ impl Exposure {
 
     /// Whether the shards that the change concerns are linearizable, so that no failover loses a write there.
     pub(super) fn is_linearizable(&self) -> bool {
-        let mut masters =
+        self.has_views() && self.without_view().is_none()
+    }
+
+    /// Names the masters of these shards that are not linearizable.
+    pub(super) fn without_view(&self) -> Option<String> {
+        let masters =
             self.concerned().filter(|n| n.master.is_none() && (n.has_slots || !self.shards.is_empty()));
-        self.has_views() && masters.all(|n| n.is_linearizable)
+        several(masters.filter(|n| !n.is_linearizable))
     }
 
     /// Whether any of these shards is linearizable.

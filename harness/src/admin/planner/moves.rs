@@ -91,10 +91,11 @@ impl<'a> Moves<'a> {
             return Err(io::Error::other(format!("these slots cannot move by atomic migration: {why}")));
         }
         if notes.exposure.has_views() && !moves.is_empty() {
+            let ordinary = notes.exposure.without_view().map(|nodes| {
+                format!("the shard of {nodes} is not linearizable. It needs cluster-linearizable yes at all its nodes")
+            });
             let why = match (&atomic, wanted) {
-                _ if !notes.exposure.is_linearizable() => Some(
-                    "one of these shards is not linearizable yet. slotproof audit says what it waits for",
-                ),
+                _ if ordinary.is_some() => ordinary.as_deref(),
                 (Err(why), _) => Some(why.as_str()),
                 (_, Strategy::KeyByKey) => {
                     Some("--migration or an option of MIGRATE asks for a move key by key")

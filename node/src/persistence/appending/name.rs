@@ -4,7 +4,7 @@
 use std::io;
 use std::path::PathBuf;
 
-use super::{Fsync, Server};
+use super::{Control, Fsync, Server};
 use crate::config::key;
 use crate::disk::{self, File};
 use crate::persistence::aof::Directory;
@@ -13,10 +13,19 @@ fn path_in(directory: &Directory) -> PathBuf {
     directory.path_of(&[&directory.file[..], b".copy"].concat())
 }
 
-/// Removes the name, because the files that had it are gone.
+/// Removes the name, because the files that had it are gone, or get no further writes.
 pub(super) fn forget_name(directory: &Directory) -> io::Result<()> {
     let path = path_in(directory);
     if path.exists() { disk::remove_file(&path).and_then(|()| disk::sync_directory(&path)) } else { Ok(()) }
+}
+
+impl Control {
+    /// Whether the append-only file has had a name, and was not turned off since.
+    pub(crate) fn has_named_aof(&self) -> bool {
+        let (directory, file) =
+            (self.config.bytes(key::APPENDDIRNAME), self.config.bytes(key::APPENDFILENAME));
+        path_in(&Directory::new(directory, file)).exists()
+    }
 }
 
 impl Server<'_> {

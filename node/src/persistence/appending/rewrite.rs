@@ -196,6 +196,11 @@ impl Server<'_> {
             self.hand_over();
         }
         self.end_rewrite();
+        if let Some(Err(e)) = self.control.aof.directory.as_ref().map(super::name::forget_name) {
+            self.control
+                .log
+                .warning(&format!("Can't remove the name of the AOF, so the next start loads it: {e}"));
+        }
         let aof = &mut self.control.aof;
         aof.scheduled = false;
         // If there is still a rewrite, it cannot be stopped, and the manifest will name the file.

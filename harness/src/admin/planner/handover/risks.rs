@@ -10,7 +10,7 @@ use slotproof_model::migration::MAX_WITNESSES;
 
 use super::job::{Job, named};
 use crate::admin::manager::{Survey, counted};
-use crate::admin::observe::Fsync;
+use crate::admin::observe::{Fsync, Reading};
 use crate::admin::planner::Faults;
 use crate::admin::planner::cluster::Cluster;
 use crate::admin::planner::harmful;
@@ -73,7 +73,9 @@ pub(super) fn check(
         risks.ends_of_shards(job);
         risks.restarts(job);
         risks.voters(job);
-        risks.elections(job);
+        if !facts.reading(&job.source[0].id).is_some_and(Reading::is_linearizable) {
+            risks.elections(job);
+        }
     }
     Ok(())
 }
