@@ -7,7 +7,17 @@ from pathlib import Path
 from statistics import median
 from typing import Any
 
-from common import Blocks, Failed, Figures, Programs, Server, in_turns, number, run, table
+from common import (
+    Blocks,
+    Failed,
+    Figures,
+    Programs,
+    Server,
+    in_turns,
+    number,
+    run,
+    table,
+)
 from launch import folder, started
 
 PROCESSOR_TIME = ": processor time, server"
