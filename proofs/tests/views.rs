@@ -96,13 +96,18 @@ fn walk(seeds: std::ops::Range<u64>) {
 
 #[test]
 fn random_runs_hold_and_take_each_action_of_the_specification() {
-    walk(0..10);
     let taken = world("walk-shard").walk(0..100, None).unwrap().actions;
     assert_eq!(1 + taken.len(), Part::of_views()[0].obligations().len() / 2, "{taken:?}");
 }
 
 #[test]
-#[ignore = "long: 90 s"]
+#[ignore = "slow"]
+fn random_runs_with_handovers_hold() {
+    walk(0..300);
+}
+
+#[test]
+#[ignore = "long: 120 s"]
 fn more_random_runs_hold() {
     walk(0..4000);
 }

@@ -8,6 +8,7 @@ The exit status is 1 if a survivor has no kind.
 """
 
 import os
+import re
 import subprocess
 import sys
 from collections import Counter
@@ -49,7 +50,7 @@ def main() -> None:
         program, env = copy.built / "examples/mutant", {"MUTANT": str(mutant)}
         done = subprocess.run([program, world], env=env, capture_output=True, text=True, check=False)
         why, _, reached = done.stdout.partition("\t")
-        return why.split(" (seed")[0].split(" at ")[0], set(map(int, reached.split()))
+        return re.split(r" \(seed| at |:", why)[0], set(map(int, reached.split()))
 
     def result_of(mutant: int) -> tuple[str, str]:
         result, place = stored.get(names[mutant], (SURVIVES, ""))

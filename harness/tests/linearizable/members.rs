@@ -126,3 +126,19 @@ fn the_last_member_does_not_leave_and_a_replica_with_a_quorum_does() -> io::Resu
     has_members(&rig, &[2])?;
     has_members(&rig, &[1, 4, 5])
 }
+
+#[test]
+#[ignore = "slow"]
+fn a_spare_replica_leaves_its_view_for_a_master_without_replicas() -> io::Result<()> {
+    let mut rig = start()?;
+    rig.node(0).ask(&format!("SET {} 1", key()))?;
+    rig.node(5).ask(&format!("CLUSTER REPLICATE {}", rig.network.name(1)))?;
+    has_members(&rig, &[1, 4, 5])?;
+    rig.process(3).kill();
+    let count = |at: usize| Ok::<_, io::Error>(rig.node(at).info("cluster_view_members")?.split(',').count());
+    wait_for("a replica has moved", || {
+        Ok(count(1)? == 2 && count(0)? + count(2)? == 3 && rig.node(0).info("cluster_view")? != "2")
+    })?;
+    assert_eq!(insist(&rig, &["GET", &key()])?, bulk("1"));
+    Ok(())
+}

@@ -229,7 +229,11 @@ impl Run<'_> {
         let has_view = nodes.iter().any(|node| node.core.shard_view().is_some() && node.core.copy_has(SLOT));
         if nodes.iter().any(|node| lacks_write(node)) {
             self.s.fail("the files of a member that has the slot lack an answered write");
-        } else if has_view && nodes.iter().any(|node| node.serves && node.core.shard_view().is_none()) {
+        } else if has_view
+            && nodes
+                .iter()
+                .any(|node| node.serves && node.core.wants_views() && node.core.shard_view().is_none())
+        {
             self.s.fail("a node serves the slot by the ordinary rules, although the slot has a view");
         }
     }

@@ -2,13 +2,13 @@
 
 use super::cores::SLOT;
 use super::shell::Run;
-use super::state::{Content, Stall};
+use super::state::{Content, Stall, is_prefix};
 use super::steps::Step;
 use crate::input::{Input, Timer};
 use crate::migration::{Handover, JobInput};
 use crate::pace::{CRON_MS, Millis};
 use crate::types::id::NodeId;
-use crate::views::{Facts, Feed, Stop, View, Watch};
+use crate::views::{self, Facts, Feed, Stop, View, Watch};
 
 const NODE_TIMEOUT_MS: Millis = 1000;
 /// The cluster must be at rest after this number of crons, and at most this many steps follow one.
@@ -24,22 +24,42 @@ impl Run<'_> {
     ///
     /// The slot must be served again, and each replica must become a member. The only excuse is a view without a
     /// member or a quorum that runs, after a failure or a power failure. Then a node must say so.
-    pub(super) fn rest(&mut self, failed: Option<usize>) {
+    /// Returns whether it has needed none.
+    pub(super) fn rest(&mut self, failed: Option<usize>) -> bool {
         (self.s.proof, self.has_bus) = (None, true);
         self.s.stalls.retain(|(_, stall)| *stall == Stall::Process);
         self.s.letters.retain(|letter| matches!(letter.content, Content::Job(..)));
         failed.into_iter().for_each(|n| self.stall(n, Stall::Process));
+        self.let_time_pass(
+            |run| run.has_recovered() || run.has_stopped_rightly(),
+            "the cluster does not recover",
+        );
+        !self.has_stopped_rightly() && (0..self.s.nodes.len()).all(|n| !self.has_excuse(n))
+    }
+
+    /// Turns the setting off at all nodes of a cluster at rest. Each must return to the ordinary rules.
+    pub(super) fn switch_off(&mut self) {
+        (0..self.s.nodes.len()).for_each(|n| self.give_view(n, views::Input::Wanted(false)));
+        let is_off = |run: &mut Self| {
+            let (nodes, longest) = (&run.s.nodes, run.s.longest);
+            nodes.iter().all(|it| it.core.shard_view().is_none() && !it.core.has_named_copy())
+                && nodes.iter().any(|it| it.serves && is_prefix(longest, it.value()))
+        };
+        self.let_time_pass(is_off, "the cluster does not return to the ordinary rules without the setting");
+    }
+
+    fn let_time_pass(&mut self, is_done: impl Fn(&mut Self) -> bool, failure: &str) {
         let mut watches = vec![Watch::default(); self.s.nodes.len()];
         for cron in 0..MOST_CRONS {
             self.finish_steps();
-            if self.s.wrong.is_some() || cron > 0 && (self.has_recovered() || self.has_stopped_rightly()) {
+            if self.s.wrong.is_some() || cron > 0 && is_done(self) {
                 return;
             }
             for n in (0..self.s.nodes.len()).filter(|n| self.s.runs(*n)).collect::<Vec<_>>() {
                 self.look(n, &mut watches[n], cron);
             }
         }
-        self.s.fail("the cluster does not recover");
+        self.s.fail(failure);
     }
 
     pub(super) fn finish_steps(&mut self) {
@@ -92,7 +112,7 @@ impl Run<'_> {
         }
     }
 
-    /// Whether each running node is ready or is the replica of a lost shard, and a read is answered.
+    /// Whether each running node is ready or has an excuse, each knows the master, and that answers a read.
     fn has_recovered(&mut self) -> bool {
         let running = || (0..self.s.nodes.len()).filter(|n| self.s.runs(*n));
         let is_alone = self.s.nodes.len() - self.s.stalls.len() < 3;
@@ -107,6 +127,11 @@ impl Run<'_> {
         else {
             return false;
         };
+        let leads_there =
+            |n: usize| self.s.nodes[n].core.owner(SLOT).is_some_and(|it| it.id == self.setting.ids[master]);
+        if !running().all(leads_there) {
+            return false;
+        }
         let mut probed = self.clone();
         probed.request(master, PROBE, false);
         probed.finish_steps();

@@ -1,6 +1,7 @@
 //! Searches a world to its end with Stateright, or takes random runs in it.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use stateright::{Checker, HasDiscoveries, Model, Property};
 
@@ -43,6 +44,7 @@ pub(super) enum Action {
 pub(super) struct Search {
     pub(super) setting: Setting,
     start: State,
+    has_succeeded: AtomicBool,
 }
 
 impl ViewWorld {
@@ -55,7 +57,7 @@ impl ViewWorld {
             Search::new(self, mistake).checker().finish_when(HasDiscoveries::AnyFailures).spawn_bfs().join();
         match checker.discovery(PROPERTY) {
             Some(path) => Err(checker.model().story(path.into_actions())),
-            None => Ok(checker.model().report(checker.unique_state_count())),
+            None => checker.model().report(checker.unique_state_count()),
         }
     }
 
@@ -84,10 +86,11 @@ impl ViewWorld {
                 run.apply(Action::Step(step));
             }
             if run.s.wrong.is_none() {
+                search.note_success(&run.s);
                 let failed = Some(random.index(2 * self.nodes.len()))
                     .filter(|n| *n < self.nodes.len() && run.may_fail());
                 taken.push(Action::Rest(failed));
-                run.rest(failed);
+                run.apply(Action::Rest(failed));
             }
             if run.s.wrong.is_some() {
                 let story = search.story(taken);
@@ -95,7 +98,7 @@ impl ViewWorld {
             }
             steps += taken.len();
         }
-        Ok(search.report(steps))
+        search.report(steps)
     }
 
     fn first_core(&self, me: usize, ids: &[NodeId], config: &Config) -> Option<NodeState> {
@@ -119,7 +122,13 @@ impl Run<'_> {
     /// Takes an action, and the steps that take no time after it.
     fn apply(&mut self, action: Action) {
         match action {
-            Action::Rest(failed) => return self.rest(failed),
+            Action::Rest(failed) => {
+                let has_recovered = self.rest(failed);
+                // Only the random runs have a bus, and time for this.
+                return if has_recovered && self.setting.world.has_bus && self.may_fail() {
+                    self.switch_off()
+                };
+            }
             Action::Step(step) => self.take(step),
         }
         let instant = self.setting.world.instant;
@@ -166,7 +175,7 @@ impl Search {
         }
         match world.start {
             Start::Ordinary => run.finish_steps(),
-            Start::Ready | Start::Clean | Start::Alone => run.rest(None),
+            Start::Ready | Start::Clean | Start::Alone => _ = run.rest(None),
         }
         run.has_bus = false;
         for n in 0..run.s.nodes.len() {
@@ -187,7 +196,7 @@ impl Search {
         run.s.used = Default::default();
         run.begin_proof();
         let start = run.s;
-        Self { setting, start }
+        Self { setting, start, has_succeeded: AtomicBool::new(false) }
     }
 
     pub(super) fn first_run(&self) -> Run<'_> {
@@ -198,11 +207,25 @@ impl Search {
         Run { setting: &self.setting, s: s.clone(), has_bus: self.setting.world.has_bus }
     }
 
-    fn report(&self, states: usize) -> Explored {
-        Explored {
-            states,
-            actions: self.setting.refinement.as_ref().map_or(Vec::new(), Refinement::taken_actions),
+    /// Notes whether a run has done all that its world is about.
+    fn note_success(&self, s: &State) {
+        let (world, nodes) = (&self.setting.world, || s.nodes.iter().enumerate());
+        let has_moved = || nodes().any(|(n, node)| node.serves && !world.are_mates(0, n));
+        let has_answered = s.longest > 1 || world.limits.requests == 0;
+        if has_answered && (world.limits.moves == 0 || has_moved()) && s.nodes[0].core.shard_view().is_some()
+        {
+            self.has_succeeded.store(true, Relaxed);
         }
+    }
+
+    /// A world in which nothing can happen would hold too, and show nothing.
+    fn report(&self, states: usize) -> Result<Explored, Broken> {
+        let actions = self.setting.refinement.as_ref().map_or(Vec::new(), Refinement::taken_actions);
+        let why = "no run has a view, an answered write and the move that its world is about".into();
+        self.has_succeeded
+            .load(Relaxed)
+            .then_some(Explored { states, actions })
+            .ok_or(Broken { steps: Vec::new(), why })
     }
 
     fn story(&self, actions: Vec<Action>) -> Broken {
@@ -228,6 +251,7 @@ impl Model for Search {
 
     fn actions(&self, s: &State, actions: &mut Vec<Action>) {
         let (run, world) = (self.run(s), &self.setting.world);
+        self.note_success(s);
         if let Some(reply) = run.due_reply() {
             return actions.push(Action::Step(reply));
         }

@@ -54,7 +54,11 @@ impl Run<'_> {
                 Step::Pass(n),
             );
             add(has_files && !node.has_filed_all(), Kind::Files, Step::File(n));
-            add(has_files && !core.has_named_copy() && !node.is_rewriting, Kind::Names, Step::Name(n));
+            add(
+                has_files && core.wants_views() && !core.has_named_copy() && !node.is_rewriting,
+                Kind::Names,
+                Step::Name(n),
+            );
             let needs_boot_id =
                 core.has_named_copy() && !core.has_boot_id() && !self.setting.world.syncs_always;
             add(has_files && needs_boot_id, Kind::Names, Step::SaveBootId(n));
