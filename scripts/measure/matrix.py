@@ -129,13 +129,13 @@ def holds(world: Path, output: str, schedules: int) -> Cell:
 
 
 def linearizable(programs: Programs) -> Blocks:
-    """Searches only the last row again, and keeps the others."""
+    """Searches only the last row again, and keeps the others with their caption."""
     full, short = linearizable_row(programs)
     blocks = {}
     for block, page, row in [("matrix", "docs/check/ordinary.md", full), ("matrix-in-short", "README.md", short)]:
-        text = (ROOT / page).read_text().split(f"<!-- measured: {block} -->")[1].split("<sub>")[0]
+        text, caption = (ROOT / page).read_text().split(f"<!-- measured: {block} -->")[1].split("<sub>")[:2]
         kept = [line for line in text.strip().splitlines() if not line.startswith(f"| {LINEARIZABLE} |")]
-        blocks[block] = "\n".join([*kept, f"| {' | '.join(row)} |"])
+        blocks[block] = "\n".join([*kept, f"| {' | '.join(row)} |", "", f"<sub>{caption.splitlines()[0]}"])
     return blocks
 
 
