@@ -56,8 +56,11 @@ const HIDDEN: [(&str, &str); 9] = [
     ("last-copy", "0 SET {06S} v, WAIT 1 0; 3 CONFIG SET cluster-replica-no-failover yes; 0 KILL; * HURRY"),
 ];
 
-/// Findings that come from INFO or from the list of jobs alone. The tests of their subjects cause them.
-const OF_OTHER_REPLIES: [&str; 7] = [
+/// Findings that come from INFO, CLUSTER INFO or the list of jobs alone. The tests of their subjects cause them.
+const OF_OTHER_REPLIES: [&str; 10] = [
+    "shard-stopped",
+    "not-linearizable",
+    "replica-not-member",
     "node-stays-out",
     "replica-without-data",
     "replica-lacks-write",
