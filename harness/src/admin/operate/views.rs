@@ -26,8 +26,11 @@ pub(super) fn await_member(
                 "{address} cannot become a member of its shard, because it needs {what}"
             )));
         }
+        if !reading.is_outside_view() || reading.link() != Some(Link::Up) {
+            return Ok(true);
+        }
         looks += 1;
-        if looks == 2 {
+        if looks == 1 {
             console.step(format_args!("Waiting until {address} is a member of its shard"));
         }
         if console.stopped() {
@@ -36,7 +39,7 @@ pub(super) fn await_member(
                 "stopped while a replica was no member yet",
             ));
         }
-        Ok(!reading.is_outside_view() || reading.link() != Some(Link::Up))
+        Ok(false)
     })?;
     has_joined.then_some(()).ok_or_else(|| {
         failed(format!(
