@@ -135,10 +135,14 @@ fn a_spare_replica_leaves_its_view_for_a_master_without_replicas() -> io::Result
     rig.node(5).ask(&format!("CLUSTER REPLICATE {}", rig.network.name(1)))?;
     has_members(&rig, &[1, 4, 5])?;
     rig.process(3).kill();
-    let count = |at: usize| Ok::<_, io::Error>(rig.node(at).info("cluster_view_members")?.split(',').count());
-    wait_for("a replica has moved", || {
-        Ok(count(1)? == 2 && count(0)? + count(2)? == 3 && rig.node(0).info("cluster_view")? != "2")
-    })?;
+    let has = |master: usize, replica: usize| {
+        Ok::<_, io::Error>(
+            rig.node(master).info("cluster_view_members")?.contains(&rig.network.name(replica)),
+        )
+    };
+    let has_moved = |spare| Ok::<_, io::Error>(!has(1, spare)? && (has(0, spare)? || has(2, spare)?));
+    wait_for("one replica has moved", || Ok(has_moved(4)? != has_moved(5)?)).map_err(|e| rig.explain(e))?;
+    assert!(has(1, 4)? || has(1, 5)?);
     assert_eq!(insist(&rig, &["GET", &key()])?, bulk("1"));
     Ok(())
 }
