@@ -6,6 +6,7 @@
 //! `b8132e00` are of two masters, with and without a hand-over. In `upgrades/OLD-NEW`, two masters
 //! of one release meet, and are replaced in turn by those of a later one. In `0.1.2`, `a` hands a slot
 //! over to `b`, whose replica `c` then replaces it. A unit test of the guarded move reads the journal there.
+//! In `0.1.3` the same happens with `cluster-linearizable yes`, and `d` is a replica of `a`.
 
 #[path = "released/3b75ccbe.rs"]
 mod of_3b75ccbe;
@@ -83,10 +84,14 @@ fn traces_of_b8132e00_are_read_whole_and_differ_only_in_a_hand_over() {
 }
 
 #[test]
-fn traces_of_0_1_2_conform() {
-    let report = conform(&files("0.1.2/traces")).unwrap();
-    assert_eq!((report.traces, report.steps, report.frames, report.untraced), (3, 152, 73, 0));
-    assert!(report.violations.is_empty() && report.cut_off.is_empty(), "{report}");
+fn traces_of_0_1_2_and_0_1_3_conform() {
+    for (release, counts) in [("0.1.2", (3, 152, 73, 0)), ("0.1.3", (4, 825, 518, 6))] {
+        let report = conform(&files(&format!("{release}/traces"))).unwrap();
+        assert_eq!((report.traces, report.steps, report.frames, report.untraced), counts);
+        // The nodes of 0.1.3 were killed.
+        assert_eq!(report.cut_off.len(), if release == "0.1.3" { 4 } else { 0 });
+        assert!(report.violations.is_empty(), "{report}");
+    }
 }
 
 #[test]
@@ -148,7 +153,7 @@ fn a_difference_in_an_old_trace_names_the_release() {
 
 #[test]
 fn worlds_are_read_with_and_without_their_version() {
-    for (release, version) in [("e9cefd9", 1), ("58f4022", 2), ("b8132e00", 2), ("0.1.2", 2)] {
+    for (release, version) in [("e9cefd9", 1), ("58f4022", 2), ("b8132e00", 2), ("0.1.2", 2), ("0.1.3", 2)] {
         for file in files(&format!("{release}/worlds")) {
             let text = fs::read_to_string(&file).unwrap();
             for text in [format!("version = {version}\n{text}"), text] {

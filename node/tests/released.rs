@@ -6,6 +6,8 @@
 mod b8132e00;
 #[path = "released/0.1.2.rs"]
 mod of_0_1_2;
+#[path = "released/0.1.3.rs"]
+mod of_0_1_3;
 #[path = "released/3b75ccbe.rs"]
 mod of_3b75ccbe;
 
@@ -61,10 +63,20 @@ fn set_time(folder: &Folder, name: &str, time: &str) {
 
 /// Starts the two masters in the folder `import` of a release on new ports, with these data files.
 fn start_source_and_target(release: &str, folders: &[Folder; 2]) -> [TestServer; 2] {
-    let ports = [(); 2].map(|()| (free_port(), free_port()));
-    [(0, "source"), (1, "target")].map(|(n, name)| {
+    start_nodes(&format!("{release}/import"), ["source", "target"], folders, &[])
+}
+
+/// Starts the nodes of a stored cluster on new ports, with these data files. They had the ports from 7001 on.
+fn start_nodes<const N: usize>(
+    cluster: &str,
+    names: [&str; N],
+    folders: &[Folder; N],
+    options: &[&str],
+) -> [TestServer; N] {
+    let ports = [(); N].map(|()| (free_port(), free_port()));
+    std::array::from_fn(|n| {
         let mut file =
-            String::from_utf8(released(&format!("{release}/import/{name}/nodes.conf"))).expect("a text");
+            String::from_utf8(released(&format!("{cluster}/{}/nodes.conf", names[n]))).expect("a text");
         for (old, (port, bus)) in (7001..).zip(ports) {
             file = file.replace(&format!(":{old}@1{old}"), &format!(":{port}@{bus}"));
         }
@@ -72,7 +84,7 @@ fn start_source_and_target(release: &str, folders: &[Folder; 2]) -> [TestServer;
         let (port, bus) = ports[n];
         let mut command = slotproof();
         command.args(["--dir", folders[n].name(), "--bind", "127.0.0.1", "--cluster-enabled", "yes"]);
-        command.args(["--port", &port.to_string(), "--cluster-port", &bus.to_string()]);
+        command.args(["--port", &port.to_string(), "--cluster-port", &bus.to_string()]).args(options);
         TestServer::spawn(command, port)
     })
 }
