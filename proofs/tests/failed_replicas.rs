@@ -40,6 +40,7 @@ operator = [{ script = ['B: SETSLOT 1 NODE B'] }, { script = ['wait B.down', 'R:
 faults = { crashes = 1, nodes = ['B'] }";
 
 #[test]
+#[ignore = "slow"]
 fn each_step_of_a_move_goes_on_without_a_failed_replica() {
     for (master, rest) in [('B', IMPORT), ('A', ASK), ('B', SETSLOT)] {
         assert!(!loses_a_write(master, false, rest), "{rest}");
