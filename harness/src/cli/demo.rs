@@ -1,6 +1,8 @@
 //! `slotproof demo`: checks the protocol, runs a real cluster, moves slots under load, and replays
 //! the traces. At last it shows what `cluster-linearizable` prevents.
 
+use std::thread::{Scope, ScopedJoinHandle};
+
 use clap::Args;
 use slotproof::admin::planner::Strategy;
 use slotproof::lab::demo::{DemoReport, Plan, run_with};
@@ -68,13 +70,7 @@ pub(crate) struct Demo {
 }
 
 pub(crate) fn run(args: &Demo) -> Exit {
-    // These two clusters mostly wait, so they run beside the rest.
-    let partition = |is_on| lost_in_partition(&std::env::current_exe()?, is_on);
-    let result = std::thread::scope(|scope| {
-        let threads = [false, true].map(|is_on| scope.spawn(move || partition(is_on)));
-        all(args, || threads.map(|it| it.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))))
-    });
-    match result {
+    match std::thread::scope(|scope| all(args, scope)) {
         Ok(true) => Exit::Success,
         Ok(false) => Exit::Failure,
         Err(e) => {
@@ -84,10 +80,20 @@ pub(crate) fn run(args: &Demo) -> Exit {
     }
 }
 
-fn all(
-    args: &Demo,
-    partitions: impl FnOnce() -> [std::io::Result<(usize, usize)>; 2],
-) -> Result<bool, Box<dyn std::error::Error>> {
+fn result_of<T>(thread: ScopedJoinHandle<'_, T>) -> T {
+    thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+}
+
+fn all<'a>(args: &'a Demo, scope: &'a Scope<'a, '_>) -> Result<bool, Box<dyn std::error::Error>> {
+    // The real clusters wait for their timers much of the time, so they run beside the searches.
+    let partitions =
+        [false, true].map(|is_on| scope.spawn(move || lost_in_partition(&std::env::current_exe()?, is_on)));
+    let plan =
+        Plan { keys: args.keys, slots: args.slots.max(3), clients: args.clients.max(1), seed: args.seed };
+    let (tell, told) = std::sync::mpsc::channel();
+    let reshard = scope.spawn(move || {
+        run_with(&std::env::current_exe()?, plan, args.migration, |text| drop(tell.send(text.to_owned())))
+    });
     let mut good = true;
     out::line(
         "1. Model-check the cluster protocol of Redis 7.0: try every order of events in small clusters.",
@@ -111,10 +117,8 @@ fn all(
         "\n3. Reshard a cluster of real Slotproof servers while clients use it, and kill processes (random seed {}).",
         args.seed
     ));
-    let plan =
-        Plan { keys: args.keys, slots: args.slots.max(3), clients: args.clients.max(1), seed: args.seed };
-    let tool = std::env::current_exe()?;
-    let report = run_with(&tool, plan, args.migration, |text| out::line(format_args!("   {text}")))?;
+    told.iter().for_each(|text| out::line(format_args!("   {text}")));
+    let report = result_of(reshard)?;
     out::line(format_args!(
         "   {} slots with {} keys moved in {:.1} s, while clients sent {:.0} requests a second.",
         report.slots_at_target, report.keys_moved, report.reshard_seconds, report.load_rate
@@ -147,7 +151,7 @@ fn all(
     out::line(
         "\n5. Separate a master from five other servers while a client writes to it, until its replica takes over.",
     );
-    for (setting, result) in ["no: ", "yes:"].into_iter().zip(partitions()) {
+    for (setting, result) in ["no: ", "yes:"].into_iter().zip(partitions.map(result_of)) {
         let (acknowledged, lost) = result?;
         good &= lost == 0 || setting == "no: ";
         out::line(format_args!(
