@@ -16,7 +16,7 @@ use super::out;
 
 /// Small worlds of the families. Each has a description for a newcomer, and the property whose result
 /// is printed. The world's other properties are checked too.
-const WORLDS: [(&str, &str, &str); 7] = [
+const WORLDS: [(&str, &str, &str); 6] = [
     ("gossip-2", "Two new nodes meet, and each takes a slot (a share of the keys).", "L2"),
     (
         "gossip-collision",
@@ -27,11 +27,6 @@ const WORLDS: [(&str, &str, &str); 7] = [
         "fd-5-crash",
         "One of five masters fails permanently, and the others have to declare it failed (FAIL).",
         "S5",
-    ),
-    (
-        "fd-3-cut-out",
-        "A partition silences one of three masters for a while, so the others suspect that it has failed.",
-        "L6",
     ),
     ("failover-manual", "An operator lets a replica replace its master, with CLUSTER FAILOVER.", "S12"),
     (
