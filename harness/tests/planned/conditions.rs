@@ -138,7 +138,7 @@ fn a_failover_names_the_nodes_that_do_not_answer() -> io::Result<()> {
     for silent in [&[][..], &[1], &[5], &[1, 5]] {
         let (entry, _) = described_with(4, &[0, 1], OWN, move |node, request| match request {
             _ if silent.contains(&node) => Some("-NOAUTH no\r\n".into()),
-            "INFO replication" => Some(bulk("master_link_status:up\r\n")),
+            "INFO" => Some(bulk(&format!("{OWN}master_link_status:up\r\n"))),
             _ => None,
         })?;
         let survey = Survey::take(&entry, &Default::default())?;
