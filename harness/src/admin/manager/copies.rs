@@ -12,10 +12,33 @@ use slotproof_model::recipe::sighting::{
     Sightings, awaits_first_copy, is_ahead_of_master, last_copy, leader,
 };
 
-use super::{Health, Survey, failed, quote, within};
+use super::{Health, Survey, enter, failed, quote, within};
+use crate::admin::observe::Reading;
 
 /// How long a replica that is new in its shard may take to show that it has no last copy.
 const FIRST_COPY_LIMIT: Duration = Duration::from_secs(60);
+
+/// Takes a survey after the nodes have loaded their data. Until then they refuse CLUSTER NODES, and
+/// would count as down.
+pub(crate) fn survey_after_loads(mut take: impl FnMut() -> io::Result<Survey>) -> io::Result<Survey> {
+    let is_whole = |survey: &Survey| !survey.absent.iter().any(|it| it.why.contains(": LOADING "));
+    let mut survey = take()?;
+    within(FIRST_COPY_LIMIT, || {
+        if !is_whole(&survey) {
+            survey = take()?;
+        }
+        Ok(is_whole(&survey))
+    })?;
+    Ok(survey)
+}
+
+/// Whether a member of these shards is missing from the sightings because it loads its data.
+fn awaits_load(survey: &Survey, shards: &[NodeId], nodes: &Sightings) -> bool {
+    survey.shards_of(shards).iter().filter(|(id, _)| !nodes.contains_key(id)).any(|(_, address)| {
+        let reading = enter(address, &survey.access).and_then(|mut peer| Reading::of_info(&mut peer));
+        reading.is_ok_and(|it| it.is_loading() == Some(true))
+    })
+}
 
 /// Reads the shards of a step again, and fails if the step may destroy a last copy.
 pub(crate) fn spare_last_copy(survey: &Survey, step: Step, consent: Consent) -> io::Result<()> {
@@ -31,9 +54,13 @@ pub(crate) fn spare_last_copy(survey: &Survey, step: Step, consent: Consent) -> 
     let danger = |nodes: &Sightings| step.danger(nodes, consent).filter(|it| !is_given_up(it));
     within(FIRST_COPY_LIMIT, || {
         nodes = survey.sight(&[at, other]);
+        if !matches!(danger(&nodes), Some(Danger::Empties(_) | Danger::Changed)) {
+            return Ok(true);
+        }
+        let may_pass = awaits_first_copy(at, &nodes) || awaits_load(survey, &[at, other], &nodes);
         // A reading is not atomic. A replica that changes its master within one looks like a last copy.
-        refusals = if awaits_first_copy(at, &nodes) { 0 } else { refusals + 1 };
-        Ok(!matches!(danger(&nodes), Some(Danger::Empties(_))) || refusals > 1)
+        refusals = if may_pass { 0 } else { refusals + 1 };
+        Ok(refusals > 1)
     })?;
     let Some(danger) = danger(&nodes) else { return Ok(()) };
     let node = quote(&survey.called(&at));

@@ -9,7 +9,7 @@ use slotproof_model::recipe::outcome::Goal;
 
 use super::replace::follow::await_file;
 use super::{MemberOptions, Run, change, destroy, views};
-use crate::admin::manager::copies::spare_last_copy;
+use crate::admin::manager::copies::{spare_last_copy, survey_after_loads};
 use crate::admin::manager::removal::{named, removable};
 use crate::admin::manager::{Console, Member, Survey, failed, jobs, locked_out, quote};
 use crate::admin::observe::Reading;
@@ -43,7 +43,7 @@ pub fn del_node_with(
 ) -> io::Result<()> {
     console.step(format_args!("Removing node {node} from cluster {entry}"));
     change(console, |console, run| {
-        let mut survey = Survey::take(entry, access)?;
+        let mut survey = survey_after_loads(|| Survey::take(entry, access))?;
         if named(&survey, node).is_err()
             && let Some(address) = find_forgotten(&mut survey, node)
         {
@@ -51,7 +51,7 @@ pub fn del_node_with(
         }
         let (id, address) = named(&survey, node)?;
         run.begin(console, &survey, &survey.shards_of(&[id]))?;
-        remove(console, run, &mut survey.again()?, id, options.consent())?;
+        remove(console, run, &mut survey_after_loads(|| survey.again())?, id, options.consent())?;
         run.warn_of_last_copies(console, &survey);
         Ok(format!("{address} has left the cluster."))
     })

@@ -14,7 +14,7 @@ use crate::admin::manager::copies::spare_last_copy;
 use crate::admin::manager::{Survey, failed, meet, within};
 use crate::admin::observe::Reading;
 
-/// How long a node may refuse a step because a hand-over is being decided.
+/// How long a node may refuse a step because a hand-over is being decided, or because it loads its data.
 const DECISION_LIMIT: Duration = Duration::from_secs(10);
 
 /// The options of `del-node` and `failover`. Begin with the default, and set fields.
@@ -41,6 +41,9 @@ pub(super) fn send(survey: &mut Survey, step: Step, consent: Consent) -> io::Res
         spare_last_copy(survey, step, consent)?;
         let peer = survey.peer(&at)?;
         sent = peer.command(&words);
+        if sent.as_ref().is_err_and(|e| e.to_string().contains(": LOADING ")) {
+            return Ok(false);
+        }
         // A Slotproof node refuses RESET while it votes on a hand-over. The others have forgotten it
         // by now, so it is better to wait than to fail.
         let is_refused = sent.is_err() && peer.is_connected() && matches!(step, Step::Reset(_));
