@@ -90,7 +90,6 @@ fn several_processes_have_the_results_of_one() {
         (ENDLESS, "--processes 1"),
         (ENDLESS, "--processes 5"),
         ("gossip-rejoin", "--processes 3 --threads 2"),
-        ("liar-old-slots --partial-order", "--processes 3"),
         ("fd-5-crash", "--processes 3"),
         ("fd-2-lost-ping", "--processes 2"),
         ("atomic-valkey-target-crash", "--processes 3"),
@@ -99,6 +98,27 @@ fn several_processes_have_the_results_of_one() {
     ] {
         let several = check(&format!("{world} {options}"));
         assert_eq!(results(&several), results(&check(world)), "{world} {options}");
+    }
+}
+
+/// The reduction adds the deliveries to the run that it has chosen, so only the lengths may differ.
+#[test]
+#[ignore = "slow"]
+fn several_processes_have_the_verdicts_of_one_with_the_partial_order() {
+    let split = |options: &str| {
+        let (status, mut rest) = results(&check(&format!("liar-old-slots{options}")));
+        let properties = rest["properties"].as_array_mut().expect("a list");
+        let lengths = Vec::from_iter(properties.iter_mut().map(|it| it["steps"].take().as_u64()));
+        (lengths, (status, rest))
+    };
+    let ((shortest, _), (_, alone)) = (split(""), split(" --partial-order"));
+    for processes in 1..=3 {
+        let (lengths, several) = split(&format!(" --partial-order --processes {processes}"));
+        assert_eq!(several, alone, "{processes}");
+        let is_run = |(length, least): (&Option<u64>, &Option<u64>)| {
+            length.is_some() == least.is_some() && length >= least
+        };
+        assert!(lengths.iter().zip(&shortest).all(is_run), "{lengths:?} beside {shortest:?}");
     }
 }
 
