@@ -700,7 +700,7 @@ fn unread_reports_may_be_left_out_while_two_nodes_are_away_in_larger_worlds() {
 }
 
 #[test]
-#[ignore = "long: 400 s"]
+#[ignore = "long: 900 s"]
 fn unread_reports_may_be_left_out_in_the_largest_worlds() {
     for name in LARGER_OF_TWO {
         same_sets_but_for_unread_reports(name, 0, bare);

@@ -792,7 +792,7 @@ fn hardened_rules_leave_only_the_known_violations() {
     under_hardened_rules(Part::WHOLE, 0..50_000);
 }
 
-in_parts!(hardened_rules_leave_only_the_known_violations_in_large_worlds, "long: 400 s", [a, b, c, d, e, f]);
+in_parts!(hardened_rules_leave_only_the_known_violations_in_large_worlds, "long: 900 s", [a, b, c, d, e, f]);
 fn hardened_rules_leave_only_the_known_violations_in_large_worlds(part: Part) {
     let _alone = ALONE.lock();
     under_hardened_rules(part, 50_000..usize::MAX);

@@ -82,7 +82,7 @@ fn no_mixture_is_worse_in_larger_worlds(part: Part) {
 }
 
 #[test]
-#[ignore = "long: 30 s"]
+#[ignore = "long: 750 s"]
 fn no_mixture_is_worse_in_the_other_families() {
     for family in [Family::Gossip, Family::FailureDetection, Family::SlotMigration] {
         assert_eq!(worse_mixtures(Part::WHOLE, family, 0..SMALL, one_hardened), [""; 0]);
