@@ -10,6 +10,7 @@ use slotproof_model::migration::Notice;
 use slotproof_model::shard::journal::Covered;
 use slotproof_model::shard::{Event, FilePlace, Origin, Start};
 
+use super::scheduling::Yielding;
 use crate::config::key;
 use crate::data::containers::record::Content;
 use crate::data::{HashedKey, NewKey, Overdue, has_expired};
@@ -83,6 +84,7 @@ pub struct RdbLoad {
     /// The slots of the master that has given this full copy.
     pub(crate) slots: Option<Vec<u8>>,
     covered: Option<Covered>,
+    yielding: Option<Yielding>,
 }
 
 impl RdbLoad {
@@ -103,7 +105,13 @@ impl RdbLoad {
             imports: Vec::new(),
             slots: None,
             covered: None,
+            yielding: None,
         }
+    }
+
+    /// Lets this load give way to other threads, such as that of a master on the same host.
+    pub(crate) fn give_way(&mut self) {
+        self.yielding = Some(Yielding::new());
     }
 
     /// Takes more of the file.
@@ -174,6 +182,7 @@ impl RdbLoad {
             }
             if self.reader.offset() - looked >= BETWEEN_LOOKS {
                 looked = self.reader.offset();
+                self.yielding.iter_mut().for_each(Yielding::give_way);
                 if begun.elapsed() >= TURN {
                     break LoadStep::More;
                 }
@@ -346,7 +355,10 @@ impl Server<'_> {
                 self.propagate_dropped_key(number, &new.key);
             }
             if let Content::Value(value) = new.content {
-                self.control.garbage.throw(value, true);
+                // A file can have many values that take less time to free than a thread takes to wake.
+                const FREED_AT_ONCE: usize = 4096;
+                let is_lazy = value.pieces() > FREED_AT_ONCE;
+                self.control.garbage.throw(value, is_lazy);
             }
             loaded.expired += u64::from(!rules.only_checks);
             return Ok(());

@@ -1,11 +1,12 @@
-//! Shares the cores with clients while a dump keeps two threads busy.
+//! Shares the cores with clients while a dump is written, or while a replica loads one.
 //!
 //! A thread that wakes on a busy core waits for the end of the running time slice, which takes more than a
 //! millisecond by default. Since Linux 6.12 a thread can ask for shorter slices. Earlier versions ignore that.
+//! The kernel may notice the end of a slice only at its next tick, so threads that serve no client also yield.
 
 use std::cell::Cell;
 use std::sync::LazyLock;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// The shortest time slice that Linux gives, in nanoseconds.
 const SHORT_NS: u64 = 100_000;
@@ -56,9 +57,33 @@ impl Rests {
     }
 }
 
-/// Lets the calling thread give way to those that serve clients, for the rest of its life.
-pub(super) fn become_helper() {
-    ask_for(SHORT_NS, NICER);
+/// Lets the thread that creates it give way to others while it works on a dump.
+#[derive(Debug)]
+pub(super) struct Yielding {
+    _slices: ShortSlices,
+    yielded: Instant,
+}
+
+impl Yielding {
+    pub(super) fn new() -> Self {
+        Self { _slices: ShortSlices::new(), yielded: Instant::now() }
+    }
+
+    /// Also lowers the priority of this thread, for the rest of its life.
+    pub(super) fn as_helper() -> Self {
+        ask_for(SHORT_NS, NICER);
+        Self::new()
+    }
+
+    /// Lets a thread run that waits for this core, if that is due.
+    pub(super) fn give_way(&mut self) {
+        // A yield gives up at most one slice. So this thread keeps most of its share of a busy core.
+        const BETWEEN: Duration = Duration::from_nanos(2 * SHORT_NS);
+        if self.yielded.elapsed() >= BETWEEN {
+            std::thread::yield_now();
+            self.yielded = Instant::now();
+        }
+    }
 }
 
 /// Gives the thread that creates it short time slices, for as long as one of these exists.

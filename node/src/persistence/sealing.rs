@@ -7,6 +7,7 @@ use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
 
 use tokio::sync::Notify;
 
+use super::scheduling::Yielding;
 use super::{Account, DumpStep};
 use crate::data::{Garbage, SetAside};
 use crate::rdb::{Piece, Sealer};
@@ -27,13 +28,14 @@ impl Sealing {
         let ((pieces, orders), (results, sealed)) = (channel::<(Piece, SetAside)>(), channel());
         let garbage = Arc::clone(accounts);
         std::thread::Builder::new().name("seal-dump".into()).spawn(move || {
-            super::scheduling::become_helper();
+            let mut yielding = Yielding::as_helper();
             let mut account = Account::new(&garbage);
             for (piece, aside) in orders {
                 let bytes = sealer.seal(piece);
                 account.report();
                 let _ = results.send((bytes, aside));
                 wake.notify_one();
+                yielding.give_way();
             }
             drop(results);
             account.report();

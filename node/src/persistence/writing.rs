@@ -12,6 +12,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::Notify;
 
 use super::Account;
+use super::scheduling::Yielding;
 use crate::data::{Garbage, SetAside};
 use crate::disk::{self, File, sync_directory};
 use crate::rdb::{Piece, Sealer};
@@ -52,6 +53,7 @@ impl std::error::Error for WriteError {}
 enum Order {
     Write(Piece, SetAside),
     SealWith(Sealer),
+    GiveWay,
     LeaveCache,
     Sync,
     Finish,
@@ -127,7 +129,13 @@ impl FileWriter {
 
     /// Lets the thread seal all further content.
     pub(crate) fn seal_with(&self, sealer: Sealer) {
+        self.give_way();
         let _ = self.orders.send(Order::SealWith(sealer));
+    }
+
+    /// Lets the thread give way to those that serve clients.
+    pub(crate) fn give_way(&self) {
+        let _ = self.orders.send(Order::GiveWay);
     }
 
     /// Lets the content leave the system's cache after each incremental fsync, because nothing will read it soon.
@@ -217,12 +225,11 @@ fn write(
     }
     let mut file = File::create(&replacement.temporary).map_err(at("open"))?;
     let (mut unsynced, mut sealer, mut stays_cached) = (0, Sealer::default(), true);
+    let mut yielding: Option<Yielding> = None;
     loop {
         match orders.recv() {
-            Ok(Order::SealWith(given)) => {
-                super::scheduling::become_helper();
-                sealer = given;
-            }
+            Ok(Order::SealWith(given)) => sealer = given,
+            Ok(Order::GiveWay) => yielding = yielding.or_else(|| Some(Yielding::as_helper())),
             Ok(Order::LeaveCache) => stays_cached = false,
             Ok(Order::Write(piece, aside)) => {
                 let (given, bytes) = (piece.len(), sealer.seal(piece));
@@ -235,6 +242,7 @@ fn write(
                 progress.unwritten.fetch_sub(given, Ordering::Relaxed);
                 progress.changed.notify_one();
                 written.map_err(at("write"))?;
+                yielding.iter_mut().for_each(Yielding::give_way);
                 unsynced += len;
                 if replacement.incremental_fsync && unsynced >= BETWEEN_SYNCS {
                     file.sync_data().map_err(at("fsync"))?;

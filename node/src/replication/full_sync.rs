@@ -415,6 +415,8 @@ async fn load(
 ) -> Result<RdbLoad, Failure> {
     let rules = LoadRules { keeps_overdue: true, only_checks: writer.is_some(), ..LoadRules::default() };
     let mut load = RdbLoad::new(&shared.borrow_mut().server(), rules);
+    load.give_way();
+    writer.into_iter().for_each(FileWriter::give_way);
     // Bytes that have been read, but may not belong to the file.
     let (mut unwritten, mut written) = (Vec::new(), 0);
     loop {
