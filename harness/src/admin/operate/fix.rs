@@ -110,7 +110,7 @@ pub fn fix_with(
         let (mut survey, mut health) =
             assemble(console, entry, access, options, how, &mut run.accepted_losses)?;
         run.begin_with_all(console, &survey)?;
-        if correct_addresses(console, &mut survey)? {
+        if correct_addresses(console, run, &mut survey, options)? {
             (survey, health) = look_again(&survey)?;
         }
         let (jobs, has_cancelled) = found_jobs::cancel(console, &mut survey, how.yes, options.take_back)?;

@@ -284,17 +284,31 @@ impl<'a> Healing<'a> {
 
 /// Corrects the nodes that give clients and MIGRATE their old addresses, and returns whether there
 /// were any. It also corrects the replicas that dial an old address.
-pub(super) fn correct_addresses(console: &mut dyn Console, survey: &mut Survey) -> io::Result<bool> {
+pub(super) fn correct_addresses(
+    console: &mut dyn Console,
+    run: &Run,
+    survey: &mut Survey,
+    options: &FixOptions,
+) -> io::Result<bool> {
     let is_needed = has_outdated_address(survey);
     if is_needed {
         not_explored(console, "telling nodes their own addresses");
         moved::correct_own_addresses(console, survey)?;
     }
     for (replica, master) in moved::misdirected(survey) {
-        copies::none_ahead(survey, &survey.sight(&[replica]), |_| true)?;
+        let now = survey.sight(&[replica]);
+        // Clients delete keys as soon as this run lets the master serve again.
+        if !options.discard_last_copy && !copies::had_none_ahead(&run.before, &now) {
+            copies::none_ahead(survey, &now, |_| true).map_err(|e| {
+                failed(format!(
+                    "{e}\nIt dials an old address of its master. To let it synchronise, add --discard-last-copy"
+                ))
+            })?;
+        }
         let [node, address] = [replica, master].map(|id| survey.called(&id));
         console.step(format_args!("Telling the replica {node} that its master runs at {address}."));
-        destroy::send(survey, Step::Replicate(replica, master), Consent::Older)?;
+        let consent = if options.discard_last_copy { Consent::Last } else { Consent::Older };
+        destroy::send(survey, Step::Replicate(replica, master), consent)?;
     }
     Ok(is_needed)
 }

@@ -49,7 +49,7 @@ pub fn carry_out_among(
         healing.gather(console, run)?;
         let mut survey = Survey::take(&healing.entry, access)?;
         run.begin_with_all(console, &survey)?;
-        correct_addresses(console, &mut survey)?;
+        correct_addresses(console, run, &mut survey, &options)?;
         run.require(Goal::InOrder);
         let mut doubts = Vec::new();
         let ended = repair(console, &healing.entry, access, limits, yes, &mut doubts);

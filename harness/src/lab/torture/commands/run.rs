@@ -22,6 +22,7 @@ use crate::lab::torture::changes::Harm;
 use crate::lab::torture::rounds::within;
 
 const LOG: &str = "program.log";
+const CONSENT: &str = "--discard-last-copy";
 const TICK: Duration = Duration::from_millis(40);
 /// How long a request waits for a second program. The first one should not reach a time limit.
 const HEAD_START: Duration = Duration::from_secs(3);
@@ -141,8 +142,9 @@ struct Run<'a> {
 impl Run<'_> {
     fn follow_program(&mut self, limit: Duration, writer: &Sender<()>) -> io::Result<()> {
         let requests = self.nodes.tap.record(self.case.strike.as_ref().map(|(_, point)| point.clone()));
-        self.start_program(false)?;
+        self.start_program(false, None)?;
         let begun = Instant::now();
+        let mut has_consented = false;
         let mut until = begun + BEFORE_FAULT * limit;
         loop {
             let asked = Instant::now();
@@ -168,6 +170,12 @@ impl Run<'_> {
             }
             self.continue_fault()?;
             self.seen.statuses = self.programs.iter_mut().map(Running::poll).collect::<io::Result<_>>()?;
+            if !has_consented && self.needs_consent()? {
+                has_consented = true;
+                self.programs.clear();
+                self.start_program(false, Some(CONSENT))?;
+                self.seen.statuses = vec![None];
+            }
             if !self.seen.was_stopped() || Instant::now() > until {
                 break;
             }
@@ -184,8 +192,7 @@ impl Run<'_> {
         }
         self.programs.clear();
         self.seen.requests = self.nodes.tap.finish();
-        let output = std::fs::read(self.nodes.cluster.dir().join(LOG))?;
-        let output = String::from_utf8_lossy(&output);
+        let output = self.output()?;
         // The tool prints advice after its error.
         let error = output.lines().rfind(|line| line.starts_with("slotproof:"));
         let last = error.or(output.lines().rfind(|line| !line.is_empty() && !line.starts_with(['#', '$'])));
@@ -193,8 +200,30 @@ impl Run<'_> {
         self.note(&format!("Exit statuses after {:.1?}: {:?}", begun.elapsed(), self.seen.statuses))
     }
 
-    fn start_program(&mut self, rival: bool) -> io::Result<()> {
-        let words = self.setting.words(self.case.subject, self.case.start).unwrap_or_default();
+    /// Whether the repeated tool has refused a replica because of keys that the client has deleted at its
+    /// restarted master. No server tells that from a loss, so the operator must decide.
+    fn needs_consent(&self) -> io::Result<bool> {
+        let is_repeated = self.seen.struck.and(self.case.fault()) == Some(Fault::Killed);
+        let is_healing = self.case.subject == Subject::FixAddresses && self.setting.tests_tool();
+        if !is_repeated || !is_healing || self.seen.statuses != [Some(1)] {
+            return Ok(false);
+        }
+        let output = self.output()?;
+        let Some((_, error)) = output.rsplit_once("\nslotproof: ") else { return Ok(false) };
+        let is_named = |it: &Role| error.contains(&format!("its master {} has", self.nodes.address(*it)));
+        match self.nodes.roles().find(is_named).filter(|_| error.contains(CONSENT)) {
+            Some(master) => Ok(self.nodes.text(master, "INFO commandstats")?.contains("cmdstat_del:")),
+            None => Ok(false),
+        }
+    }
+
+    fn output(&self) -> io::Result<String> {
+        Ok(String::from_utf8_lossy(&std::fs::read(self.nodes.cluster.dir().join(LOG))?).into())
+    }
+
+    fn start_program(&mut self, rival: bool, option: Option<&str>) -> io::Result<()> {
+        let mut words = self.setting.words(self.case.subject, self.case.start).unwrap_or_default();
+        words.extend(option.map(String::from));
         let values = placeholders(self.nodes, self.setting, self.case.start, rival);
         self.seen.last_start = self.nodes.tap.count();
         self.programs.push(Running::start(self.nodes, &words, &values, LOG)?);
@@ -242,7 +271,7 @@ impl Run<'_> {
                 self.programs.clear();
                 self.pending = Some(Pending::Repeat);
             }
-            Fault::Second => self.start_program(self.case.subject.moves_slot())?,
+            Fault::Second => self.start_program(self.case.subject.moves_slot(), None)?,
         }
         self.seen.struck = Some(Struck { position, sent: self.nodes.tap.count() });
         if let Fault::Restarts(role) = fault { self.nodes.revive(role) } else { Ok(()) }
@@ -255,7 +284,7 @@ impl Run<'_> {
                 self.nodes.node(role).resume()?;
                 self.nodes.silent.remove(&role);
             }
-            Some(Pending::Repeat) if !self.nodes.tap.has_links() => self.start_program(false)?,
+            Some(Pending::Repeat) if !self.nodes.tap.has_links() => self.start_program(false, None)?,
             Some(Pending::Release(release, due))
                 if now >= due || self.seen.statuses.iter().any(Option::is_some) =>
             {
