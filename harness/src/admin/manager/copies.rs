@@ -186,7 +186,7 @@ mod tests {
     }
 
     /// Both nodes have started from append-only files, and the replica has 22 keys and no link.
-    fn shard(keys_of_master: u64, process_of_master: &str) -> Sightings {
+    fn shard(keys_of_master: usize, process_of_master: &str) -> Sightings {
         let [master, replica] = ids();
         let node = |master, keys, process: &str| {
             let mut it = Sighting::default();
