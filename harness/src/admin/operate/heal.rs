@@ -165,7 +165,7 @@ impl<'a> Healing<'a> {
         match cure {
             Cure::Introduce(nodes) => {
                 if !self.options.discard_last_copy {
-                    self.overwrites_nothing(roster, nodes)?;
+                    self.overwrites_nothing(run, roster, nodes)?;
                 }
                 let addresses = Vec::from_iter(nodes.iter().map(|id| roster.called(id)));
                 let consent = if self.options.discard_last_copy { Consent::Last } else { Consent::Spare };
@@ -222,10 +222,15 @@ impl<'a> Healing<'a> {
     }
 
     /// Fails if one of these nodes has writes that it would lose when it finds its master again.
-    fn overwrites_nothing(&self, roster: &Roster, nodes: &[NodeId]) -> io::Result<()> {
+    fn overwrites_nothing(&self, run: &Run, roster: &Roster, nodes: &[NodeId]) -> io::Result<()> {
         let members = nodes.iter().map(|id| Member::at(&roster.called(id), self.access));
         let all = Survey::of_members(&self.entry, self.access, members.collect::<io::Result<_>>()?);
-        copies::none_ahead(&all, &all.sight(nodes), |_| true).map_err(|e| {
+        let now = all.sight(nodes);
+        // An earlier round of this run may have let a master serve.
+        if copies::had_none_ahead(&run.before, &now) {
+            return Ok(());
+        }
+        copies::none_ahead(&all, &now, |_| true).map_err(|e| {
             failed(format!(
                 "{e}\nNo node was introduced. To let the replica synchronise, add --discard-last-copy"
             ))
