@@ -157,4 +157,24 @@ mod tests {
         assert_eq!(rests_in_120_turns(true, false, 1), 0, "a busy server");
         assert_eq!(rests_in_120_turns(false, true, 1), 0, "many cores");
     }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn only_a_helper_lowers_its_priority() {
+        let niceness = || {
+            let status = std::fs::read_to_string("/proc/thread-self/stat").unwrap();
+            status.rsplit_once(") ").unwrap().1.split(' ').nth(16).unwrap().parse::<i32>().unwrap()
+        };
+        let own = niceness();
+        let in_thread = |start: fn() -> Yielding| {
+            let work = move || {
+                start().give_way();
+                niceness()
+            };
+            std::thread::spawn(work).join().unwrap()
+        };
+        assert_eq!(in_thread(Yielding::as_helper), (own + NICER).min(19));
+        assert_eq!(in_thread(Yielding::new), own, "a replica serves clients after its load");
+        assert_eq!(niceness(), own);
+    }
 }
