@@ -6,7 +6,7 @@ use slotproof_model::recipe::LastCopy;
 use slotproof_model::recipe::membership::{Consent, Danger, Manner, Role, Step, leave};
 use slotproof_model::recipe::outcome::{Cause, Goal, Intent, judge};
 use slotproof_model::recipe::sighting::{
-    Sighting, Sightings, awaits_first_copy, hears_stranger, is_ahead_of_master,
+    Sighting, Sightings, awaits_first_copy, had_none_ahead, hears_stranger, is_ahead_of_master,
 };
 use slotproof_model::{NodeId, SLOTS, Slot, SlotSet};
 
@@ -261,4 +261,34 @@ fn a_replica_behind_a_master_that_has_joined_another_shard_awaits_its_copy() {
     };
     assert!(awaits_first_copy(id(R), &after(&[joins])));
     assert!(is_ahead_of_master(id(R), &after(&[joins, |it| at(it, B).holding.keys = Some(0)])));
+}
+
+#[test]
+fn only_the_same_processes_make_fewer_keys_harmless() {
+    // Both nodes have started from append-only files, and the replica has 22 keys and no link.
+    let shard = |keys_of_master, process_of_master: &str| {
+        let node = |master, keys, process: &str| {
+            let mut it = Sighting::default();
+            (it.holding.master, it.holding.keys) = (master, Some(keys));
+            it.holding.position = Some((process.into(), 0));
+            (it.run_id, it.is_durable) = (Some(process.into()), true);
+            it
+        };
+        Sightings::from([
+            (id(A), node(None, keys_of_master, process_of_master)),
+            (id(R), node(Some(id(A)), 22, "replica")),
+        ])
+    };
+    let now = shard(19, "first");
+    assert!(is_ahead_of_master(id(R), &now));
+    assert!(had_none_ahead(&shard(22, "first"), &now));
+    assert!(!had_none_ahead(&shard(21, "first"), &now));
+    assert!(!had_none_ahead(&shard(22, "first"), &shard(19, "second")));
+    for unseen in [A, R] {
+        let mut before = shard(22, "first");
+        at(&mut before, unseen).holding.keys = None;
+        assert!(!had_none_ahead(&before, &now));
+        before.remove(&id(unseen));
+        assert!(!had_none_ahead(&before, &now));
+    }
 }

@@ -142,6 +142,19 @@ pub fn is_ahead_of_master(replica: NodeId, nodes: &Sightings) -> bool {
         && shard(replica, nodes).filter(is_ahead).all(|id| nodes[&id].offset() <= nodes[&replica].offset())
 }
 
+/// Whether `before` shows the same processes as `now` in the same roles, and no replica among them
+/// that is ahead. The keys that their master has lost since then were deleted on purpose.
+#[doc(hidden)]
+pub fn had_none_ahead(before: &Sightings, now: &Sightings) -> bool {
+    now.iter().all(|(id, it)| {
+        before.get(id).is_some_and(|was| {
+            let is_whole = was.run_id.is_some() && was.holding.keys.is_some();
+            let is_same = was.run_id == it.run_id && was.holding.master == it.holding.master;
+            is_whole && is_same && !is_ahead_of_master(*id, before)
+        })
+    })
+}
+
 /// Whether a replica has the data of another shard's master, as when that one has taken the address
 /// of its own master. It has no last copy, and its election would empty its shard.
 pub fn has_foreign_copy(replica: NodeId, nodes: &Sightings) -> bool {

@@ -130,18 +130,6 @@ pub(crate) fn none_ahead(
     )))
 }
 
-/// Whether `before` shows the same processes as `now` in the same roles, and no replica among them
-/// that is ahead. The keys that their master has lost since then were deleted on purpose.
-pub(crate) fn had_none_ahead(before: &Sightings, now: &Sightings) -> bool {
-    now.iter().all(|(id, it)| {
-        before.get(id).is_some_and(|was| {
-            let is_whole = was.run_id.is_some() && was.holding.keys.is_some();
-            let is_same = was.run_id == it.run_id && was.holding.master == it.holding.master;
-            is_whole && is_same && !is_ahead_of_master(*id, before)
-        })
-    })
-}
-
 /// Fails if a replica has more keys than this master, whose shard is to go on from the master's data.
 pub(crate) fn none_with_more_keys(survey: &Survey, master: NodeId) -> io::Result<()> {
     let nodes = survey.sight(&[master]);
@@ -173,48 +161,4 @@ pub(crate) fn rescue(replica: &str) -> String {
         "To keep the replica's keys in place of the master's: slotproof cluster failover {replica} --takeover, then \
          slotproof cluster fix {replica}"
     )
-}
-
-#[cfg(test)]
-mod tests {
-    use slotproof_model::recipe::sighting::Sighting;
-
-    use super::*;
-
-    fn ids() -> [NodeId; 2] {
-        [1, 2].map(NodeId::from_seed)
-    }
-
-    /// Both nodes have started from append-only files, and the replica has 22 keys and no link.
-    fn shard(keys_of_master: usize, process_of_master: &str) -> Sightings {
-        let [master, replica] = ids();
-        let node = |master, keys, process: &str| {
-            let mut it = Sighting::default();
-            (it.holding.master, it.holding.keys) = (master, Some(keys));
-            it.holding.position = Some((process.into(), 0));
-            (it.run_id, it.is_durable) = (Some(process.into()), true);
-            it
-        };
-        Sightings::from([
-            (master, node(None, keys_of_master, process_of_master)),
-            (replica, node(Some(master), 22, "replica")),
-        ])
-    }
-
-    #[test]
-    fn only_the_same_processes_make_fewer_keys_harmless() {
-        let [_, replica] = ids();
-        let now = shard(19, "first");
-        assert!(is_ahead_of_master(replica, &now));
-        assert!(had_none_ahead(&shard(22, "first"), &now));
-        assert!(!had_none_ahead(&shard(21, "first"), &now));
-        assert!(!had_none_ahead(&shard(22, "first"), &shard(19, "second")));
-        for unseen in ids() {
-            let mut before = shard(22, "first");
-            before.entry(unseen).and_modify(|it| it.holding.keys = None);
-            assert!(!had_none_ahead(&before, &now));
-            before.remove(&unseen);
-            assert!(!had_none_ahead(&before, &now));
-        }
-    }
 }

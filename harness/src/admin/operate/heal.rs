@@ -8,6 +8,7 @@ use std::time::Duration;
 use slotproof_model::NodeId;
 use slotproof_model::recipe::membership::{Consent, Step, join};
 use slotproof_model::recipe::outcome::Goal;
+use slotproof_model::recipe::sighting::had_none_ahead;
 
 use super::owners::node_timeout;
 use super::{FixOptions, Run, add_node, del_node, destroy, failover, rebuild, synchronise};
@@ -227,7 +228,7 @@ impl<'a> Healing<'a> {
         let all = Survey::of_members(&self.entry, self.access, members.collect::<io::Result<_>>()?);
         let now = all.sight(nodes);
         // An earlier round of this run may have let a master serve.
-        if copies::had_none_ahead(&run.before, &now) {
+        if had_none_ahead(&run.before, &now) {
             return Ok(());
         }
         copies::none_ahead(&all, &now, |_| true).map_err(|e| {
@@ -303,7 +304,7 @@ pub(super) fn correct_addresses(
     for (replica, master) in moved::misdirected(survey) {
         let now = survey.sight(&[replica]);
         // Clients delete keys as soon as this run lets the master serve again.
-        if !options.discard_last_copy && !copies::had_none_ahead(&run.before, &now) {
+        if !options.discard_last_copy && !had_none_ahead(&run.before, &now) {
             copies::none_ahead(survey, &now, |_| true).map_err(|e| {
                 failed(format!(
                     "{e}\nIt dials an old address of its master. To let it synchronise, add --discard-last-copy"
