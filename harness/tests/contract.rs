@@ -18,7 +18,7 @@ use slotproof::lab::tools::run;
 use crate::support::{LIMIT, done, key_of, operate, redis_8, refused, says, slotproof, tool, valkey};
 
 /// A console that does something when a line first has this text.
-struct At<F>(&'static str, Option<F>);
+pub(crate) struct At<F>(pub(crate) &'static str, pub(crate) Option<F>);
 
 impl<F: FnOnce() -> io::Result<()>> Console for At<F> {
     fn say(&mut self, text: fmt::Arguments<'_>) {

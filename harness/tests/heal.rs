@@ -1,6 +1,8 @@
 //! `fix` with the addresses of all nodes. After each repair all values must be there, the audit must
 //! find nothing, and a second run must change nothing.
 
+mod interrupted;
+
 use std::net::Ipv4Addr;
 use std::{fs, io};
 
@@ -10,6 +12,9 @@ use slotproof::lab::cluster::{Cluster, Node, Program};
 use slotproof::lab::dataset::DataSet;
 use slotproof::lab::tools::{Output, run};
 
+use self::interrupted::{
+    deletions_before_a_repetition, deletions_during_a_repetition, deletions_during_an_introduction,
+};
 use crate::support::{LIMIT, done, key_of, redis_8, refused, says, slotproof, tool, valkey};
 
 const DATA: DataSet = DataSet(300);
@@ -105,6 +110,15 @@ impl Site {
         let new = self.start(host)?;
         self.cluster.nodes[new].dir = self.cluster.nodes[old].dir.clone();
         self.cluster.nodes[new].restart()
+    }
+
+    fn await_append_only_files(&self) -> io::Result<()> {
+        self.cluster.wait("the files are whole", |c| {
+            c.all(|it| {
+                let info = text(it, "INFO persistence")?;
+                Ok(info.contains("aof_rewrite_in_progress:0") && info.contains("aof_rewrite_scheduled:0"))
+            })
+        })
     }
 
     fn await_loading(&self) -> io::Result<()> {
@@ -257,12 +271,7 @@ fn no_conf(program: Program) -> io::Result<()> {
 /// Append-only files have no history. The copies of two shards are equal, and those of the first differ.
 fn no_conf_and_no_history(program: Program) -> io::Result<()> {
     let mut site = Site::new(program, &SPREAD, &["--appendonly", "yes"])?;
-    site.cluster.wait("the files are whole", |c| {
-        c.all(|it| {
-            let info = text(it, "INFO persistence")?;
-            Ok(info.contains("aof_rewrite_in_progress:0") && info.contains("aof_rewrite_scheduled:0"))
-        })
-    })?;
+    site.await_append_only_files()?;
     site.cluster.nodes[3..].iter_mut().try_for_each(|it| it.terminate().map(drop))?;
     site.cluster.nodes[0].ask(&format!("SET {} new", key_of(0, 0)))?;
     site.cluster.nodes[..3].iter_mut().try_for_each(|it| it.terminate().map(drop))?;
@@ -419,6 +428,9 @@ macro_rules! on_each_server {
 on_each_server! {
     new_addresses: "long: 5 s", "long: 5 s";
     new_addresses_and_newer_replica: "long: 5 s", "long: 5 s";
+    deletions_before_a_repetition: "long: 5 s", "long: 5 s";
+    deletions_during_a_repetition: "long: 5 s", "needs Valkey 9.1";
+    deletions_during_an_introduction: "long: 5 s", "long: 5 s";
     one_new_address: "long: 5 s", "needs Valkey 9.1";
     recreated_nodes: "slow", "long: 5 s";
     recreated_master: "long: 5 s", "long: 5 s";

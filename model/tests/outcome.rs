@@ -7,6 +7,7 @@ use slotproof_model::recipe::membership::{Consent, Danger, Manner, Role, Step, l
 use slotproof_model::recipe::outcome::{Cause, Goal, Intent, judge};
 use slotproof_model::recipe::sighting::{
     Sighting, Sightings, awaits_first_copy, had_none_ahead, hears_stranger, is_ahead_of_master,
+    should_take_over,
 };
 use slotproof_model::{NodeId, SLOTS, Slot, SlotSet};
 
@@ -263,22 +264,38 @@ fn a_replica_behind_a_master_that_has_joined_another_shard_awaits_its_copy() {
     assert!(is_ahead_of_master(id(R), &after(&[joins, |it| at(it, B).holding.keys = Some(0)])));
 }
 
+/// Both nodes have started from append-only files, and the replica has 22 keys and no link.
+fn restarted_shard(keys_of_master: usize, process_of_master: &str) -> Sightings {
+    let node = |master: Option<NodeId>, keys, process: &str| {
+        let mut it = Sighting::default();
+        (it.holding.master, it.holding.keys) = (master, Some(keys));
+        it.holding.position = Some((process.into(), 0));
+        (it.run_id, it.is_durable, it.was_never_linked) = (Some(process.into()), true, master.is_some());
+        it
+    };
+    Sightings::from([
+        (id(A), node(None, keys_of_master, process_of_master)),
+        (id(R), node(Some(id(A)), 22, "replica")),
+    ])
+}
+
+#[test]
+fn a_takeover_is_the_second_choice_if_deletions_explain_the_difference() {
+    let is_first = |keys, change: fn(&mut Sighting)| {
+        let mut nodes = restarted_shard(keys, "first");
+        change(at(&mut nodes, R));
+        assert!(is_ahead_of_master(id(R), &nodes));
+        should_take_over(id(R), &nodes)
+    };
+    assert_eq!([0, 11, 12, 21].map(|keys| is_first(keys, |_| ())), [true, true, false, false]);
+    assert!(is_first(21, |it| it.is_from_snapshot = true));
+    assert!(is_first(21, |it| it.was_never_linked = false));
+    assert!(!should_take_over(id(R), &restarted_shard(22, "first")));
+}
+
 #[test]
 fn only_the_same_processes_make_fewer_keys_harmless() {
-    // Both nodes have started from append-only files, and the replica has 22 keys and no link.
-    let shard = |keys_of_master, process_of_master: &str| {
-        let node = |master, keys, process: &str| {
-            let mut it = Sighting::default();
-            (it.holding.master, it.holding.keys) = (master, Some(keys));
-            it.holding.position = Some((process.into(), 0));
-            (it.run_id, it.is_durable) = (Some(process.into()), true);
-            it
-        };
-        Sightings::from([
-            (id(A), node(None, keys_of_master, process_of_master)),
-            (id(R), node(Some(id(A)), 22, "replica")),
-        ])
-    };
+    let shard = restarted_shard;
     let now = shard(19, "first");
     assert!(is_ahead_of_master(id(R), &now));
     assert!(had_none_ahead(&shard(22, "first"), &now));

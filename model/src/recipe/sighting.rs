@@ -72,6 +72,11 @@ impl Sighting {
         self.holding.keys != Some(0)
     }
 
+    /// Clients may have deleted some keys since a replica lost its link, but hardly most of them.
+    fn has_most_keys_of(&self, replica: &Self) -> bool {
+        self.holding.keys > replica.holding.keys.map(|keys| keys / 2)
+    }
+
     /// Returns its replication ID.
     pub(super) fn stream(&self) -> Option<&String> {
         self.holding.position.as_ref().map(|(id, _)| id)
@@ -142,6 +147,19 @@ pub fn is_ahead_of_master(replica: NodeId, nodes: &Sightings) -> bool {
         && shard(replica, nodes).filter(is_ahead).all(|id| nodes[&id].offset() <= nodes[&replica].offset())
 }
 
+/// Whether a takeover is the first choice for a replica that [is ahead](is_ahead_of_master). It loses the
+/// writes that the master has accepted since its restart.
+#[doc(hidden)]
+pub fn should_take_over(replica: NodeId, nodes: &Sightings) -> bool {
+    let (Some(own), Some(master)) = (nodes.get(&replica), nodes.get(&leader(replica, nodes))) else {
+        return true;
+    };
+    // An append-only file keeps no history, so each key that the master deletes looks like a lost one.
+    let is_from_append_only_file = own.was_never_linked && !own.is_from_snapshot;
+    last_copy(replica, nodes) == Some(LastCopy::FewerKeys)
+        && !(is_from_append_only_file && master.has_most_keys_of(own))
+}
+
 /// Whether `before` shows the same processes as `now` in the same roles, and no replica among them
 /// that is ahead. The keys that their master has lost since then were deleted on purpose.
 #[doc(hidden)]
@@ -185,11 +203,9 @@ pub fn awaits_first_copy(replica: NodeId, nodes: &Sightings) -> bool {
     let is_steady = was_elected || lead_s > LINK_TIMEOUT_S;
     // Both times are rounded to seconds.
     let has_lead = lead_s > 1;
-    // Clients may have deleted some keys meanwhile, but hardly most of them.
-    let has_most_keys = master.holding.keys > own.holding.keys.map(|keys| keys / 2);
     match last_copy(replica, nodes) {
         None | Some(LastCopy::NoMaster) => false,
-        _ if !has_most_keys => false,
+        _ if !master.has_most_keys_of(own) => false,
         // Both have started from snapshots of one stream, and that of the replica is the later one.
         _ if own.is_from_snapshot && master.descends_from(own) => was_elected,
         _ if own.is_from_snapshot => is_steady,

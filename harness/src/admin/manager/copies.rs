@@ -9,10 +9,11 @@ use slotproof_model::NodeId;
 use slotproof_model::recipe::LastCopy;
 use slotproof_model::recipe::membership::{Consent, Danger, Step};
 use slotproof_model::recipe::sighting::{
-    Sightings, awaits_first_copy, is_ahead_of_master, last_copy, leader,
+    Sightings, awaits_first_copy, had_none_ahead, is_ahead_of_master, last_copy, leader, shard,
+    should_take_over,
 };
 
-use super::{Health, Survey, enter, failed, quote, within};
+use super::{Console, Health, Survey, enter, failed, quote, replicas, within};
 use crate::admin::observe::Reading;
 
 /// How long a replica that is new in its shard may take to show that it has no last copy.
@@ -38,6 +39,35 @@ fn awaits_load(survey: &Survey, shards: &[NodeId], nodes: &Sightings) -> bool {
         let reading = enter(address, &survey.access).and_then(|mut peer| Reading::of_info(&mut peer));
         reading.is_ok_and(|it| it.is_loading() == Some(true))
     })
+}
+
+/// Waits for the replicas that have found their masters again, and returns whether there were any. Until
+/// they have synchronised, each key that a client deletes looks like a lost one. It does not wait for
+/// the loss of a last copy, unless that is given up.
+pub(crate) fn await_reunited(
+    console: &mut dyn Console,
+    survey: &mut Survey,
+    before: &Sightings,
+    is_given_up: bool,
+) -> io::Result<bool> {
+    let is_awaited = |id: NodeId, now: &Sightings| {
+        let own = Sightings::from_iter(shard(id, now).map(|it| (it, now[&it].clone())));
+        matches!(last_copy(id, now), Some(LastCopy::OtherHistory | LastCopy::FewerKeys))
+            && (is_given_up || had_none_ahead(before, &own))
+    };
+    let now = survey.sight(&Vec::from_iter(survey.masters().map(|it| it.id)));
+    let mut awaited = Vec::from_iter(now.keys().copied().filter(|id| is_awaited(*id, &now)));
+    awaited.retain(|id| replicas::refused_login(survey, *id, leader(*id, &now)).is_none());
+    if awaited.is_empty() {
+        return Ok(false);
+    }
+    console.step(format_args!("Waiting until the replicas have synchronised."));
+    // The audit reports a replica that takes longer.
+    within(FIRST_COPY_LIMIT, || {
+        let now = survey.sight(&awaited);
+        Ok(!awaited.iter().any(|id| is_awaited(*id, &now)) && !awaits_load(survey, &awaited, &now))
+    })?;
+    Ok(true)
 }
 
 /// Reads the shards of a step again, and fails if the step may destroy a last copy.
@@ -116,17 +146,10 @@ pub(crate) fn none_ahead(
             nodes[&id].holding.keys.map_or("an unknown number".into(), |n| n.to_string()),
         )
     });
-    let wait = "If the master has the right data, as after a clean restart from an append-only file, wait until \
-        the replica has synchronised";
-    let mut advice = [rescue(&replica), wait.into()];
-    // A takeover would lose the master's writes since its restart, so it is the second choice then.
-    if last_copy(*id, nodes) == Some(LastCopy::OtherHistory) {
-        advice.reverse();
-    }
     Err(failed(format!(
         "the replica {replica} may have the only copy of its {own} keys: its master {master} has {its} and another \
          history, as after a restart. The replica deletes them when it synchronises, usually within seconds.\n{}",
-        advice.join("\n")
+        choices(*id, &replica, nodes).join("\n")
     )))
 }
 
@@ -154,11 +177,21 @@ pub(crate) fn none_ahead_of_repair(survey: &Survey, health: &Health) -> io::Resu
     none_ahead(survey, &survey.sight(&Vec::from_iter(masters)), |_| true)
 }
 
+/// Says what to do about a replica that is ahead of its master, with the better choice first.
+pub(crate) fn choices(replica: NodeId, name: &str, nodes: &Sightings) -> [String; 2] {
+    let keep_master = "If the master has the right data, as after a clean restart from an append-only file, let \
+        the replica synchronise. Keys that were deleted or have expired since then are no loss";
+    match should_take_over(replica, nodes) {
+        true => [rescue(name), keep_master.into()],
+        false => [keep_master.into(), rescue(name)],
+    }
+}
+
 /// Says how to keep the keys of a replica. Its own address serves `fix`, because the other nodes
 /// may have forgotten it.
 pub(crate) fn rescue(replica: &str) -> String {
     format!(
-        "To keep the replica's keys in place of the master's: slotproof cluster failover {replica} --takeover, then \
-         slotproof cluster fix {replica}"
+        "To keep the replica's keys, and lose the writes that only the master has: slotproof cluster failover \
+         {replica} --takeover, then slotproof cluster fix {replica}"
     )
 }

@@ -158,9 +158,10 @@ impl Run {
             let holding = &after[id].holding;
             let node = self.called(id);
             text += &format!("\n    {node} has a copy with {}.", counted(holding.keys.unwrap_or(0), "key"));
-            if is_ahead_of_master(*id, after)
-                || broken.cause == Cause::LeftBehind && !after.contains_key(&broken.master)
-            {
+            if is_ahead_of_master(*id, after) {
+                let choices = copies::choices(*id, &quote(&node), after).join("\n    ");
+                text += &format!(" It deletes them when it synchronises.\n    {choices}");
+            } else if broken.cause == Cause::LeftBehind && !after.contains_key(&broken.master) {
                 text += &format!(" It deletes them when it synchronises. {}", copies::rescue(&quote(&node)));
             } else if broken.cause == Cause::Silent && holding.master == Some(broken.master) {
                 text += &format!(

@@ -25,12 +25,12 @@ use slotproof_model::NodeId;
 use slotproof_model::recipe::membership::Consent;
 use slotproof_model::recipe::outcome::Goal;
 
-use super::heal::{Healing, correct_addresses};
+use super::heal::{Healing, correct_addresses, note_replicas};
 use super::kept::{read_back, with_doubts};
 use super::misplaced::bring_home;
 use super::moves::{look_again, resume_journals};
 use super::slots::{SlotRepairs, is_up};
-use super::{change, found_jobs};
+use super::{Run, change, found_jobs};
 use crate::admin::manager::health::{report, report_hidden, with_hidden};
 use crate::admin::manager::hidden::Hidden;
 use crate::admin::manager::jobs::{Job, Jobs};
@@ -107,10 +107,15 @@ pub fn fix_with(
             run.begin_with_all(console, &first)?;
             run.warn_of_last_copies(console, &first);
         }
-        let (mut survey, mut health) =
-            assemble(console, entry, access, options, how, &mut run.accepted_losses)?;
+        let (mut survey, mut health) = assemble(console, run, entry, access, options, how)?;
         run.begin_with_all(console, &survey)?;
         if correct_addresses(console, run, &mut survey, options)? {
+            (survey, health) = look_again(&survey)?;
+        }
+        let names_nodes = !options.other_nodes.is_empty() || !options.new_addresses.is_empty();
+        if names_nodes
+            && copies::await_reunited(console, &mut survey, &run.before, options.discard_last_copy)?
+        {
             (survey, health) = look_again(&survey)?;
         }
         let (jobs, has_cancelled) = found_jobs::cancel(console, &mut survey, how.yes, options.take_back)?;
@@ -273,29 +278,25 @@ fn only_check(
 /// Brings nodes back that run and take no part in the cluster. Returns the survey after that.
 fn assemble(
     console: &mut dyn Console,
+    run: &mut Run,
     entry: &str,
     access: &Access,
     options: &FixOptions,
     how: &MoveOptions,
-    losses: &mut Vec<String>,
 ) -> io::Result<(Survey, Health)> {
     let has_moved = !options.new_addresses.is_empty();
     if has_moved {
         not_explored(console, "introducing nodes at new addresses");
-        outside::let_in_named(
-            console,
-            &[&options.new_addresses[..], &[entry.into()]].concat(),
-            access,
-            how.yes,
-            losses,
-        )?;
+        let named = [&options.new_addresses[..], &[entry.into()]].concat();
+        outside::let_in_named(console, &named, access, how.yes, &mut run.accepted_losses)?;
+        note_replicas(console, run, &named, access)?;
         let consent = if options.discard_last_copy { Consent::Last } else { Consent::Older };
         moved::introduce(console, &mut Survey::take(entry, access)?, &options.new_addresses, consent)?;
     }
     let first = wait_for_agreement(entry, access);
     let is_missed =
         first.as_ref().map_or_else(|e| Outsider::of(e).is_some(), |(it, _)| !it.absent.is_empty());
-    let has_joined = is_missed && outside::let_in(console, entry, access, how.yes, losses)?;
+    let has_joined = is_missed && outside::let_in(console, entry, access, how.yes, &mut run.accepted_losses)?;
     if !has_moved && !has_joined {
         return first;
     }

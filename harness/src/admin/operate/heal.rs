@@ -17,6 +17,7 @@ use crate::admin::audit::has_outdated_address;
 use crate::admin::audit::verdict::{self, Demand};
 use crate::admin::manager::outside::let_in_named;
 use crate::admin::manager::roster::Roster;
+use crate::admin::manager::sightings::Addresses;
 use crate::admin::manager::{
     Console, JOINING, Member, Survey, Way, accepted, copies, enter, failed, moved, not_explored, replicas,
     wait_for_agreement, within,
@@ -286,6 +287,21 @@ impl<'a> Healing<'a> {
             synchronise(console, &mut master?, &mut replica?, STALL_TIME)
         })
     }
+}
+
+/// Notes the history of the named replicas and of their masters, before clients can delete keys there.
+pub(super) fn note_replicas(
+    console: &mut dyn Console,
+    run: &mut Run,
+    named: &[String],
+    access: &Access,
+) -> io::Result<()> {
+    // The introduction reports a node that does not answer.
+    let mut members = Vec::from_iter(named.iter().filter_map(|address| Member::at(address, access).ok()));
+    let masters = Vec::from_iter(members.iter().filter_map(|it| it.master));
+    members.retain(|it| !it.is_master() || masters.contains(&it.id));
+    let Some(entry) = members.first().map(Member::address) else { return Ok(()) };
+    run.begin(console, &Survey::of_members(&entry, access, members), &Addresses::new())
 }
 
 /// Corrects the nodes that give clients and MIGRATE their old addresses, and returns whether there
