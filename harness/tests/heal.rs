@@ -1,7 +1,7 @@
 //! `fix` with the addresses of all nodes. After each repair all values must be there, the audit must
 //! find nothing, and a second run must change nothing.
 
-mod interrupted;
+mod without_history;
 
 use std::net::Ipv4Addr;
 use std::{fs, io};
@@ -12,8 +12,9 @@ use slotproof::lab::cluster::{Cluster, Node, Program};
 use slotproof::lab::dataset::DataSet;
 use slotproof::lab::tools::{Output, run};
 
-use self::interrupted::{
-    deletions_before_a_repetition, deletions_during_a_repetition, deletions_during_an_introduction,
+use self::without_history::{
+    a_lost_file_beside_deletions, a_lost_file_during_the_wait, deletions_before_a_repetition,
+    deletions_during_a_repetition, deletions_during_an_introduction, expiry_before_an_introduction,
 };
 use crate::support::{LIMIT, done, key_of, redis_8, refused, says, slotproof, tool, valkey};
 
@@ -78,20 +79,25 @@ impl Site {
         Ok(out)
     }
 
-    fn save_and_kill(&mut self, nodes: &[usize]) -> io::Result<()> {
+    /// A node refuses SAVE until the process of its last synchronisation has ended.
+    fn save(&self, nodes: &[usize]) -> io::Result<()> {
         self.cluster.wait("the nodes have saved", |c| {
             nodes.iter().try_for_each(|n| c.nodes[*n].ask("SAVE").map(drop)).map(|()| true)
-        })?;
+        })
+    }
+
+    fn save_and_kill(&mut self, nodes: &[usize]) -> io::Result<()> {
+        self.save(nodes)?;
         nodes.iter().for_each(|n| self.cluster.nodes[*n].kill());
         Ok(())
     }
 
     /// The replica of the first shard has a newer snapshot than its master.
     fn stop_with_newer_replica(&mut self) -> io::Result<()> {
+        self.save(&[0])?;
         let mut master = self.cluster.nodes[0].connect()?;
-        for words in [&["SAVE"][..], &["SET", &key_of(0, 0), "new"], &["WAIT", "1", "0"]] {
-            master.ask(words)?;
-        }
+        master.ask(&["SET", &key_of(0, 0), "new"])?;
+        master.ask(&["WAIT", "1", "0"])?;
         self.save_and_kill(&[3, 4, 5, 1, 2])?;
         self.cluster.nodes[0].kill();
         Ok(())
@@ -145,6 +151,9 @@ impl Site {
         says(&self.tool(line, 0)?, &["[OK] The cluster is in order."]);
         says(&self.tool("audit ONE", 0)?, &["6 nodes answer, 0 do not", "the 3 masters"]);
         DATA.verify(&mut self.client()?)?;
+        self.cluster.wait("each MEET is answered", |c| {
+            c.all(|it| Ok(!text(it, "CLUSTER NODES")?.contains("handshake")))
+        })?;
         let roles = self.roles()?;
         // Any change would need an answer.
         says(&self.tool("cluster fix ALL", 0)?, &["[OK] The cluster is in order."]);
@@ -398,6 +407,20 @@ fn overrated_epoch(program: Program) -> io::Result<()> {
     site.heals("take a config epoch above")
 }
 
+/// Two replicas hear of each other only in gossip, so neither has to suspect the other.
+fn old_addresses_of_each_other(program: Program) -> io::Result<()> {
+    let mut site = Site::new(program, &SPREAD, &["--cluster-node-timeout", "15000"])?;
+    site.save_and_kill(&[3, 4])?;
+    for (node, other) in [(3, 4), (4, 3)] {
+        let (conf, address) = (site.cluster.nodes[node].dir.join("nodes.conf"), site.address(other));
+        let old = address.replace("127.0.0.", "127.0.1.");
+        fs::write(&conf, fs::read_to_string(&conf)?.replace(&address, &old))?;
+    }
+    site.cluster.nodes[3..5].iter_mut().try_for_each(Node::restart)?;
+    site.await_loading()?;
+    site.is_healed_by("cluster fix ALL --yes")
+}
+
 macro_rules! on_each_server {
     ($($case:ident: $ours:literal, $valkey:literal;)*) => {$(
         mod $case {
@@ -431,6 +454,7 @@ on_each_server! {
     deletions_before_a_repetition: "long: 5 s", "long: 5 s";
     deletions_during_a_repetition: "long: 5 s", "needs Valkey 9.1";
     deletions_during_an_introduction: "long: 5 s", "long: 5 s";
+    expiry_before_an_introduction: "long: 5 s", "long: 5 s";
     one_new_address: "long: 5 s", "needs Valkey 9.1";
     recreated_nodes: "slow", "long: 5 s";
     recreated_master: "long: 5 s", "long: 5 s";
@@ -459,7 +483,14 @@ macro_rules! on_valkey {
     };
 }
 
-on_valkey!(reused_address, masters_without_conf, overrated_epoch);
+on_valkey!(
+    reused_address,
+    masters_without_conf,
+    overrated_epoch,
+    old_addresses_of_each_other,
+    a_lost_file_beside_deletions,
+    a_lost_file_during_the_wait
+);
 
 #[test]
 #[cfg_attr(target_os = "linux", ignore = "long: 5 s, needs Redis 8.8")]

@@ -294,6 +294,23 @@ fn a_takeover_is_the_second_choice_if_deletions_explain_the_difference() {
 }
 
 #[test]
+fn only_the_expiry_of_keys_that_the_replica_can_have_explains_fewer_keys() {
+    let is_ahead = |keys, expired, volatile, change: fn(&mut Sighting)| {
+        let mut nodes = restarted_shard(keys, "first");
+        (at(&mut nodes, A).expired_keys, at(&mut nodes, R).volatile_keys) = (expired, volatile);
+        change(at(&mut nodes, R));
+        is_ahead_of_master(id(R), &nodes)
+    };
+    assert!(!is_ahead(19, 3, 3, |_| ()));
+    assert!(!is_ahead(0, 22, 22, |_| ()));
+    assert!(is_ahead(19, 2, 22, |_| ()));
+    assert!(is_ahead(19, 4, 2, |_| ()));
+    assert!(is_ahead(19, 46, 22, |_| ()));
+    assert!(is_ahead(19, 3, 3, |it| it.is_from_snapshot = true));
+    assert!(is_ahead(19, 3, 3, |it| it.was_never_linked = false));
+}
+
+#[test]
 fn only_the_same_processes_make_fewer_keys_harmless() {
     let shard = restarted_shard;
     let now = shard(19, "first");

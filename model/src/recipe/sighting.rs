@@ -39,6 +39,12 @@ pub struct Sighting {
     pub is_from_snapshot: bool,
     /// Whether each write is on its disk before the reply.
     pub is_durable: bool,
+    /// How many of its keys have a time to live.
+    #[doc(hidden)]
+    pub volatile_keys: usize,
+    /// How many keys it has deleted since its start, because they had expired.
+    #[doc(hidden)]
+    pub expired_keys: usize,
 }
 
 /// The nodes that answer.
@@ -59,6 +65,8 @@ impl Default for Sighting {
             was_never_linked: false,
             is_from_snapshot: false,
             is_durable: false,
+            volatile_keys: 0,
+            expired_keys: 0,
         }
     }
 }
@@ -72,9 +80,24 @@ impl Sighting {
         self.holding.keys != Some(0)
     }
 
+    /// Whether it is a replica that has only the data of the append-only file from which it started.
+    fn is_from_append_only_file(&self) -> bool {
+        self.was_never_linked && !self.is_from_snapshot
+    }
+
+    /// Returns the keys of a master that compare with those of a replica. Both load expired keys from
+    /// append-only files, and only the master deletes them.
+    fn keys_beside(&self, replica: &Self) -> Option<usize> {
+        // A master that has deleted far more than that has served for long, and those keys were new ones.
+        let is_comparable =
+            replica.is_from_append_only_file() && self.expired_keys / 2 <= replica.volatile_keys;
+        let still_held = if is_comparable { self.expired_keys.min(replica.volatile_keys) } else { 0 };
+        Some(self.holding.keys?.saturating_add(still_held))
+    }
+
     /// Clients may have deleted some keys since a replica lost its link, but hardly most of them.
     fn has_most_keys_of(&self, replica: &Self) -> bool {
-        self.holding.keys > replica.holding.keys.map(|keys| keys / 2)
+        self.keys_beside(replica) > replica.holding.keys.map(|keys| keys / 2)
     }
 
     /// Returns its replication ID.
@@ -116,15 +139,18 @@ pub fn shard(node: NodeId, nodes: &Sightings) -> impl Iterator<Item = NodeId> {
 
 /// Returns the sign that a replica may have writes which its master lacks.
 pub fn last_copy(replica: NodeId, nodes: &Sightings) -> Option<LastCopy> {
-    let master = nodes.get(&leader(replica, nodes));
+    let (own, master) = (nodes.get(&replica)?, nodes.get(&leader(replica, nodes)));
     let holding = |id: NodeId| {
         let node = nodes.get(&id)?;
         let mut holding = node.holding.clone();
+        if node.is_master() {
+            holding.keys = node.keys_beside(own);
+        }
         holding.is_linked |= master.is_some_and(|master| master.continues(node));
         Some((id, holding))
     };
     let (_, sign) = LastCopy::lost_with(replica, &chain(replica, nodes).filter_map(holding).into_map())?;
-    nodes.get(&replica)?.may_have_keys().then_some(sign)
+    own.may_have_keys().then_some(sign)
 }
 
 /// Whether a master that answers seems to have lost writes which this replica still has. The next
@@ -155,9 +181,8 @@ pub fn should_take_over(replica: NodeId, nodes: &Sightings) -> bool {
         return true;
     };
     // An append-only file keeps no history, so each key that the master deletes looks like a lost one.
-    let is_from_append_only_file = own.was_never_linked && !own.is_from_snapshot;
     last_copy(replica, nodes) == Some(LastCopy::FewerKeys)
-        && !(is_from_append_only_file && master.has_most_keys_of(own))
+        && !(own.is_from_append_only_file() && master.has_most_keys_of(own))
 }
 
 /// Whether `before` shows the same processes as `now` in the same roles, and no replica among them

@@ -43,11 +43,14 @@ pub(crate) enum Cure {
 /// # Errors
 /// When a node does not answer, or keys could be lost or hidden.
 pub(crate) fn of_members(roster: &mut Roster, gives_up_shards: bool) -> io::Result<Vec<Cure>> {
+    let mut is_any_sought = false;
+    for id in roster.named.keys() {
+        let survey = &mut roster.survey;
+        is_any_sought |= survey.absent.iter().any(|it| it.id == *id)
+            || survey.disputes_address(id) && (survey.is_suspected(id) || survey.lacks_link_to(id));
+    }
     let survey = &roster.survey;
-    let is_sought = |id: &NodeId| {
-        survey.absent.iter().any(|it| it.id == *id) || survey.disputes_address(id) && survey.is_suspected(id)
-    };
-    if roster.named.keys().any(is_sought) {
+    if is_any_sought {
         let known = roster.named.keys().copied().filter(|id| survey.knows_any(&[*id]));
         return Ok(vec![Cure::Introduce(known.collect())]);
     }

@@ -1,6 +1,7 @@
 //! Refuses a change that may cost the last copy of a key, and says how to save that copy. A command
 //! and its plan both call this, and the model decides.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::io;
 use std::time::Duration;
@@ -55,7 +56,8 @@ pub(crate) fn await_reunited(
         matches!(last_copy(id, now), Some(LastCopy::OtherHistory | LastCopy::FewerKeys))
             && (is_given_up || had_none_ahead(before, &own))
     };
-    let now = survey.sight(&Vec::from_iter(survey.masters().map(|it| it.id)));
+    let masters = Vec::from_iter(survey.masters().map(|it| it.id));
+    let now = survey.sight(&masters);
     let mut awaited = Vec::from_iter(now.keys().copied().filter(|id| is_awaited(*id, &now)));
     awaited.retain(|id| replicas::refused_login(survey, *id, leader(*id, &now)).is_none());
     if awaited.is_empty() {
@@ -64,7 +66,9 @@ pub(crate) fn await_reunited(
     console.step(format_args!("Waiting until the replicas have synchronised."));
     // The audit reports a replica that takes longer.
     within(FIRST_COPY_LIMIT, || {
-        let now = survey.sight(&awaited);
+        let now = survey.sight(&masters);
+        // A master may have restarted without its keys, and its replica has only seconds left.
+        none_ahead(survey, &now, |id| should_take_over(*id, &now) && !is_awaited(*id, &now))?;
         Ok(!awaited.iter().any(|id| is_awaited(*id, &now)) && !awaits_load(survey, &awaited, &now))
     })?;
     Ok(true)
@@ -131,26 +135,36 @@ pub(crate) fn spare_last_copy(survey: &Survey, step: Step, consent: Consent) -> 
     )))
 }
 
-/// Fails if one of these nodes is a replica with keys that its master seems to have lost.
+/// Fails if some of these nodes are replicas with keys that their masters seem to have lost. It names
+/// all of them, because one option gives them all up. The advice is for the worst case.
 pub(crate) fn none_ahead(
     survey: &Survey,
     nodes: &Sightings,
     among: impl Fn(&NodeId) -> bool,
 ) -> io::Result<()> {
-    let Some(id) = nodes.keys().find(|id| among(id) && is_ahead_of_master(**id, nodes)) else {
-        return Ok(());
-    };
-    let [(replica, own), (master, its)] = [*id, leader(*id, nodes)].map(|id| {
-        (
-            quote(&survey.called(&id)),
-            nodes[&id].holding.keys.map_or("an unknown number".into(), |n| n.to_string()),
-        )
+    let pair = |id: NodeId| [id, leader(id, nodes)];
+    let mut ahead =
+        Vec::from_iter(nodes.keys().copied().filter(|id| among(id) && is_ahead_of_master(*id, nodes)));
+    ahead.sort_by_key(|id| {
+        let [own, its] = pair(*id).map(|id| nodes[&id].holding.keys.unwrap_or(0));
+        Reverse((should_take_over(*id, nodes), own.saturating_sub(its)))
     });
-    Err(failed(format!(
+    let Some((worst, others)) = ahead.split_first() else { return Ok(()) };
+    let describe = |id: NodeId| {
+        let keys = nodes[&id].holding.keys.map_or("an unknown number".into(), |n| n.to_string());
+        (quote(&survey.called(&id)), keys)
+    };
+    let [(replica, own), (master, its)] = pair(*worst).map(describe);
+    let mut lines = vec![format!(
         "the replica {replica} may have the only copy of its {own} keys: its master {master} has {its} and another \
-         history, as after a restart. The replica deletes them when it synchronises, usually within seconds.\n{}",
-        choices(*id, &replica, nodes).join("\n")
-    )))
+         history, as after a restart. The replica deletes them when it synchronises, usually within seconds."
+    )];
+    lines.extend(choices(*worst, &replica, nodes));
+    lines.extend(others.iter().map(|id| {
+        let [(replica, own), (master, its)] = pair(*id).map(describe);
+        format!("Likewise the replica {replica} has {own} keys, and its master {master} has {its}")
+    }));
+    Err(failed(lines.join("\n")))
 }
 
 /// Fails if a replica has more keys than this master, whose shard is to go on from the master's data.

@@ -166,6 +166,12 @@ impl Survey {
         lines.len() > 1 || lines.iter().any(|(is_lost, ..)| *is_lost)
     }
 
+    /// Whether a member has no link to a node. It need not suspect that node, of which it hears in gossip.
+    pub(crate) fn lacks_link_to(&mut self, id: &NodeId) -> bool {
+        let mut views = self.members.iter_mut().filter_map(|it| it.peer.view().ok());
+        views.any(|view| view.beside.get(id).is_some_and(|link| !link.connected))
+    }
+
     /// Fails if the only node seems to be one shard of a cluster, and to have lost its `nodes.conf`. With
     /// all slots it would tell clients that the keys of the other shards do not exist.
     pub(crate) fn is_no_lone_shard(&mut self) -> io::Result<()> {

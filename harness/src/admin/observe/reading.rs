@@ -121,6 +121,11 @@ impl Reading {
         (!self.is_loading()?).then(|| info.keys_of_all_databases())
     }
 
+    /// Counts the keys that have a time to live. It is 0 if the node does not tell.
+    pub(crate) fn volatile_keys(&self) -> usize {
+        self.info.as_ref().map_or(0, Info::volatile_keys)
+    }
+
     /// Counts the keys that are in database 0 so far. Use it for progress, and never as proof that a
     /// node is empty: it is also 0 if the node does not tell.
     pub(crate) fn keys_so_far(&self) -> usize {

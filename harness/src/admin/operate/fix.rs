@@ -25,7 +25,7 @@ use slotproof_model::NodeId;
 use slotproof_model::recipe::membership::Consent;
 use slotproof_model::recipe::outcome::Goal;
 
-use super::heal::{Healing, correct_addresses, note_replicas};
+use super::heal::{Healing, correct_addresses, watch_replicas};
 use super::kept::{read_back, with_doubts};
 use super::misplaced::bring_home;
 use super::moves::{look_again, resume_journals};
@@ -289,7 +289,7 @@ fn assemble(
         not_explored(console, "introducing nodes at new addresses");
         let named = [&options.new_addresses[..], &[entry.into()]].concat();
         outside::let_in_named(console, &named, access, how.yes, &mut run.accepted_losses)?;
-        note_replicas(console, run, &named, access)?;
+        watch_replicas(console, run, &named, access, options)?;
         let consent = if options.discard_last_copy { Consent::Last } else { Consent::Older };
         moved::introduce(console, &mut Survey::take(entry, access)?, &options.new_addresses, consent)?;
     }

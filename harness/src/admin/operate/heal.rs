@@ -8,7 +8,7 @@ use std::time::Duration;
 use slotproof_model::NodeId;
 use slotproof_model::recipe::membership::{Consent, Step, join};
 use slotproof_model::recipe::outcome::Goal;
-use slotproof_model::recipe::sighting::had_none_ahead;
+use slotproof_model::recipe::sighting::{had_none_ahead, should_take_over};
 
 use super::owners::node_timeout;
 use super::{FixOptions, Run, add_node, del_node, destroy, failover, rebuild, synchronise};
@@ -232,11 +232,7 @@ impl<'a> Healing<'a> {
         if had_none_ahead(&run.before, &now) {
             return Ok(());
         }
-        copies::none_ahead(&all, &now, |_| true).map_err(|e| {
-            failed(format!(
-                "{e}\nNo node was introduced. To let the replica synchronise, add --discard-last-copy"
-            ))
-        })
+        copies::none_ahead(&all, &now, |_| true).map_err(not_introduced)
     }
 
     fn succeed(&self, console: &mut dyn Console, run: &mut Run, replica: &str, way: Way) -> io::Result<()> {
@@ -289,19 +285,33 @@ impl<'a> Healing<'a> {
     }
 }
 
+fn not_introduced(why: io::Error) -> io::Error {
+    failed(format!(
+        "{why}\nNo node was introduced. After a takeover, repeat this command. To let each named replica \
+         synchronise, add --discard-last-copy"
+    ))
+}
+
 /// Notes the history of the named replicas and of their masters, before clients can delete keys there.
-pub(super) fn note_replicas(
+/// Fails if a replica has keys that no deletions explain.
+pub(super) fn watch_replicas(
     console: &mut dyn Console,
     run: &mut Run,
     named: &[String],
     access: &Access,
+    options: &FixOptions,
 ) -> io::Result<()> {
     // The introduction reports a node that does not answer.
-    let mut members = Vec::from_iter(named.iter().filter_map(|address| Member::at(address, access).ok()));
-    let masters = Vec::from_iter(members.iter().filter_map(|it| it.master));
-    members.retain(|it| !it.is_master() || masters.contains(&it.id));
+    let members = Vec::from_iter(named.iter().filter_map(|address| Member::at(address, access).ok()));
     let Some(entry) = members.first().map(Member::address) else { return Ok(()) };
-    run.begin(console, &Survey::of_members(&entry, access, members), &Addresses::new())
+    let masters = Vec::from_iter(members.iter().filter_map(|it| it.master));
+    let mut survey = Survey::of_members(&entry, access, members);
+    if !options.discard_last_copy {
+        let now = survey.sight(&masters);
+        copies::none_ahead(&survey, &now, |id| should_take_over(*id, &now)).map_err(not_introduced)?;
+    }
+    survey.members.retain(|it| !it.is_master() || masters.contains(&it.id));
+    run.begin(console, &survey, &Addresses::new())
 }
 
 /// Corrects the nodes that give clients and MIGRATE their old addresses, and returns whether there

@@ -81,6 +81,13 @@ impl Info {
         lines.filter_map(|(_, line)| keys_in(line)).fold(0, usize::saturating_add)
     }
 
+    /// Returns how many keys of all databases have a time to live.
+    pub(crate) fn volatile_keys(&self) -> usize {
+        let lines = self.0.iter().filter(|(name, _)| name.starts_with("db"));
+        let counts = lines.flat_map(|(_, line)| line.split(',')).filter_map(|it| it.strip_prefix("expires="));
+        counts.filter_map(|it| it.parse().ok()).fold(0, usize::saturating_add)
+    }
+
     /// Returns the first database other than 0 that has keys.
     pub(crate) fn further_database(&self) -> Option<u32> {
         self.further_databases().min()

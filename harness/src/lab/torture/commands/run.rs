@@ -211,10 +211,10 @@ impl Run<'_> {
         let output = self.output()?;
         let Some((_, error)) = output.rsplit_once("\nslotproof: ") else { return Ok(false) };
         let is_named = |it: &Role| error.contains(&format!("its master {} has", self.nodes.address(*it)));
-        match self.nodes.roles().find(is_named).filter(|_| error.contains(CONSENT)) {
-            Some(master) => Ok(self.nodes.text(master, "INFO commandstats")?.contains("cmdstat_del:")),
-            None => Ok(false),
-        }
+        let named = Vec::from_iter(self.nodes.roles().filter(is_named));
+        named.iter().try_fold(!named.is_empty() && error.contains(CONSENT), |all, master| {
+            Ok(all && self.nodes.text(*master, "INFO commandstats")?.contains("cmdstat_del:"))
+        })
     }
 
     fn output(&self) -> io::Result<String> {
