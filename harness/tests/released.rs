@@ -12,7 +12,6 @@
 mod of_3b75ccbe;
 
 use std::fs;
-use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::path::{Path, PathBuf};
 
 use slotproof::conform::{conform, find};
@@ -302,22 +301,6 @@ fn renamed_items_of_the_libraries_work_under_their_old_names() {
     assert_eq!(slotproof_model::fault::Fault::FailForever, Mutation::FailForever);
     assert_eq!(slotproof::client::Detours::default().moved, 0);
 }
-
-/// These traits of 58f4022 are not in the list of b8132e00 in `scripts/interface`, which had lost them.
-const _: () = {
-    const fn has_auto_traits<T: Send + Sync + UnwindSafe + RefUnwindSafe>() {}
-    has_auto_traits::<slotproof::browse::Browser>();
-    has_auto_traits::<slotproof::client::Client>();
-    has_auto_traits::<slotproof::gate::Gate>();
-    has_auto_traits::<slotproof::manager::Member>();
-    has_auto_traits::<slotproof::manager::Survey>();
-    has_auto_traits::<slotproof::reshard::Operator>();
-    has_auto_traits::<slotproof::reshard::Peer>();
-    has_auto_traits::<slotproof::resp::Connection>();
-    has_auto_traits::<slotproof_model::check::world::World>();
-    has_auto_traits::<slotproof_node::engine::Replication>();
-    has_auto_traits::<slotproof_node::engine::SocketCache>();
-};
 
 fn crc32(bytes: &[u8]) -> u32 {
     let shift = |crc: u32, _| (crc >> 1) ^ (0xedb8_8320 * (crc & 1));

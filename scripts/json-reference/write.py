@@ -15,7 +15,7 @@ from fields import Item
 
 TREE = Path(__file__).resolve().parents[2]
 PAGE = TREE / "docs/reference/json.md"
-BEGIN, END = ("<!-- from the code (SLOTPROOF_WRITE_TABLES=1 scripts/interface/reference.py) -->\n", "<!-- end -->\n")
+BEGIN, END = ("<!-- from the code (SLOTPROOF_WRITE_TABLES=1 scripts/json-reference/write.py) -->\n", "<!-- end -->\n")
 # The page describes the events of this command in a table of its own.
 OF_EVENTS = "cluster"
 ORDER = ["audit", "plan", "check", "simulate", "bench"]
@@ -161,7 +161,7 @@ def main() -> int:
         PAGE.write_text(wanted)
     elif page != wanted:
         print(
-            f"{PAGE.name} is out of date: run SLOTPROOF_WRITE_TABLES=1 scripts/interface/reference.py", file=sys.stderr
+            f"{PAGE.name} is out of date: run SLOTPROOF_WRITE_TABLES=1 scripts/json-reference/write.py", file=sys.stderr
         )
         return 1
     return 0

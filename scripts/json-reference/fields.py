@@ -1,15 +1,13 @@
 """Lists the JSON fields of the tool from its types, so that fields which few runs print are included.
 
 Some of these types are private or local to a function, and rustdoc does not show them. So this module reads
-the formatted source. It refuses what it does not understand, and `runs.py` compares its result with real output.
+the formatted source. It refuses what it does not understand.
 """
 
 import re
 from dataclasses import dataclass
 from os.path import commonprefix
 from pathlib import Path
-
-from facts import Facts
 
 # The type that each command prints, and a file in `harness/src` that defines or imports it.
 OUTPUTS = {
@@ -26,7 +24,7 @@ OUTPUTS = {
     "plan fix": ("Repair", "admin/planner/repair/mod.rs"),
     "simulate": ("Report", "report/simulate/mod.rs"),
 }
-# What hand-written code serialises: the `json!` of `check --switch`, `Run`, and one function. Real runs confirm these.
+# What hand-written code serialises: the `json!` of `check --switch`, `Run`, and one function.
 SWITCHED = {
     "scenario": "String",
     "shifts": "BTreeMap<String, Shift>",
@@ -51,6 +49,8 @@ ITEM = re.compile(
 MEMBER = re.compile(r"((?:\s*#\[.*)*)\s*(?:pub(?:\(.*?\))? )?(\w+)(?:: (.*))?,\n")
 CASES = {"lowercase": "", "kebab-case": "-", "snake_case": "_"}
 
+# What is known of each JSON path.
+Facts = dict[str, set[str]]
 # The text of each file, by its path.
 Sources = dict[str, str]
 
