@@ -27,7 +27,7 @@ pub(crate) use tracer::Tracer;
 /// The version of the format. It rises when the layout of a record changes, and when a step of the
 /// protocol changes. So a reader knows whether the steps of a trace are those of its own model.
 /// A new switch changes neither, because a trace names its switches.
-pub const VERSION: u32 = 21;
+pub const VERSION: u32 = 22;
 
 /// The formats of releases, each with the release that writes it. The formats 16 and 17 are read
 /// too, although no release writes them. Format 16 has the layout of format 15.
@@ -302,6 +302,7 @@ impl<R: Read> TraceReader<R> {
             18 => format_18::beginning::<18>(&bytes).map_err(unreadable)?,
             // Format 20 only adds an event of the lineage.
             19 | 20 => format_18::beginning::<20>(&bytes).map_err(unreadable)?,
+            21 => format_18::beginning::<21>(&bytes).map_err(unreadable)?,
             VERSION => postcard::from_bytes(&bytes).map_err(unreadable)?,
             other => {
                 return Err(reader.error(format!("format {other}; this program reads 3 and 15 to {VERSION}")));

@@ -1,4 +1,4 @@
-//! Reads the first record of the formats 18 to 20, whose state lacks the fields of later formats. All
+//! Reads the first record of the formats 18 to 21, whose state lacks the fields of later formats. All
 //! later records have the current layout.
 
 use slotproof_model::NodeState;
