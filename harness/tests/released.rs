@@ -254,6 +254,13 @@ fn only_a_text_of_58f4022_gets_the_world_of_that_release() {
 }
 
 #[test]
+fn a_counterexample_of_a_corrected_loss_says_that_the_model_has_changed() {
+    let file = released("b8132e00/changed/shard-restart-both-S18.txt");
+    let (status, text) = run(&["replay", file.to_str().unwrap()]);
+    assert!(status == 1 && text.contains("the model may have changed since then"), "{text}");
+}
+
+#[test]
 fn a_counterexample_of_the_first_hand_over_names_the_cause_and_the_way() {
     let file = released("b8132e00/changed/freezes-nothing-S6.txt");
     let world = released("b8132e00/worlds/freezes-nothing.toml");

@@ -363,8 +363,54 @@ fn a_master_waits_for_a_silent_replica() -> io::Result<()> {
     has_copied(cluster, replica)
 }
 
-/// The master has crashed before it has saved its last writes, and no node that runs has them. So it
-/// joins. The replica keeps them in a file.
+/// The master has crashed before it has saved its last writes, and starts before the replica that has them.
+#[test]
+#[ignore = "slow"]
+fn a_crashed_master_waits_for_a_replica_that_is_down() -> io::Result<()> {
+    let (mut cluster, replica) = without_failover(&slotproof(), &["--save", "3600 1"])?;
+    replicate(&cluster, replica, "new")?;
+    cluster.nodes[0].kill();
+    cluster.nodes[replica].terminate()?;
+    // Neither a clean end of the wait nor another start makes the master trust its files.
+    for _ in 0..2 {
+        cluster.nodes[0].restart()?;
+        stays_out(&cluster, "replica-down")?;
+        let read = cluster.nodes[0].ask(&format!("GET {}", key_of(0, 0)));
+        assert!(read.is_err_and(|e| ["CLUSTERDOWN", "LOADING"].iter().any(|it| e.to_string().contains(it))));
+        cluster.nodes[0].terminate()?;
+    }
+    cluster.nodes[0].restart()?;
+    cluster.nodes[replica].restart()?;
+    has_copied(cluster, replica)
+}
+
+/// Files that have each acknowledged write need no replica: those of the default settings, and those of a
+/// clean shutdown.
+#[test]
+#[ignore = "slow"]
+fn a_master_with_all_its_writes_joins_without_its_replica() -> io::Result<()> {
+    for (options, crashes) in [(["--appendonly", "yes"], true), (["--save", "3600 1"], false)] {
+        let (mut cluster, replica) = without_failover(&slotproof(), &options)?;
+        cluster.nodes[replica].kill();
+        write(&cluster, "new")?;
+        match crashes {
+            true => cluster.nodes[0].kill(),
+            false => drop(cluster.nodes[0].terminate()?),
+        }
+        cluster.nodes[0].restart()?;
+        cluster.wait("it serves clients", |c| Ok(c.nodes[0].info("cluster_state")? == "ok"))?;
+        all_have(&cluster, "new")?;
+    }
+    Ok(())
+}
+
+fn stays_out(cluster: &Cluster, cause: &str) -> io::Result<()> {
+    cluster
+        .wait(cause, |c| Ok(c.nodes[0].ask("INFO persistence")?.text().is_some_and(|it| it.contains(cause))))
+}
+
+/// The master has crashed before it has saved its last writes, and an operator lets it join without its
+/// replica. The replica keeps them in a file.
 #[test]
 #[ignore = "slow"]
 fn a_replica_that_comes_too_late_keeps_its_writes_in_a_file() -> io::Result<()> {
@@ -378,6 +424,8 @@ fn a_replica_that_comes_too_late_keeps_its_writes_in_a_file() -> io::Result<()> 
         assert!(!kept.exists(), "the master has lost nothing so far");
         cluster.nodes[replica].terminate()?;
         cluster.nodes[0].restart()?;
+        stays_out(&cluster, "replica-down")?;
+        cluster.nodes[0].ask("CONFIG SET cluster-start-asks-peers no")?;
         cluster.wait("it serves clients", |c| Ok(c.nodes[0].info("cluster_state")? == "ok"))?;
         cluster.nodes[replica].restart()?;
         logs(&cluster, replica, "I have saved my data in dump.rdb.before-sync")?;

@@ -117,6 +117,9 @@ pub enum Mutation {
     /// A replica takes the dump of a master that has lost writes, and does not save its own data
     /// first. Breaks: some node keeps each confirmed write (S19).
     OverwritesLostWrites,
+    /// A master whose files may lack writes joins while its replica is down (as in Slotproof 0.1.3).
+    /// Breaks: the master serves each confirmed write (S18).
+    JoinsWithoutReplica,
     /// A promoted replica refuses PSYNC, as if it still had no connection with a master. Breaks:
     /// replicas catch up (L8).
     RefusesAfterPromotion,

@@ -19,7 +19,7 @@ use crate::engine::{Commands, Engine, REDIS_VERSION, Shared, finish_shutdown, re
 use crate::io_threads::IoThreads;
 use crate::net::tls::Tls;
 use crate::observe::{Level, Log};
-use crate::persistence::{load_at_start, load_journals, write_gathered};
+use crate::persistence::{convert_files, load_at_start, load_journals, write_gathered};
 use crate::process::{self, Supervisor, write_pidfile};
 
 /// The function that makes a server a cluster node. Before clients are served, it puts its hook
@@ -199,7 +199,9 @@ async fn run_server(
         if let Some(inquiry) = inquiry {
             inquiry.wait(&shared, &mut say_ready).await?;
         }
+        convert_files(&shared).await?;
         shared.borrow_mut().server().with_cluster(|cluster, server| cluster.loaded(server)).transpose()?;
+        shared.borrow_mut().server().renew_promise();
         say_ready();
         // This future never ends. The loop below decides when the server ends.
         std::future::pending::<Result<Infallible, String>>().await

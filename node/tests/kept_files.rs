@@ -75,10 +75,13 @@ fn a_save_fails_if_the_old_file_cannot_be_kept() {
 #[test]
 fn an_append_only_directory_that_was_not_loaded_is_kept() {
     let folder = Folder::empty();
-    play(&folder.start(AOF), "SET backup 1 -> +OK");
+    play(&folder.start(AOF), "SET late 1 -> +OK\nSAVE -> +OK");
+    folder.write("dump.rdb", backup());
+    // A later snapshot lacks the write too.
+    play(&folder.start(""), "EXISTS late -> :0\nSAVE -> +OK");
     rewrite(&folder.start(""), "CONFIG SET appendonly yes");
-    play(&folder.start(AOF), "EXISTS backup -> :0");
-    play(&folder.start("--appendonly yes --appenddirname appendonlydir.kept-1"), "EXISTS backup -> :1");
+    play(&folder.start(AOF), "EXISTS late -> :0");
+    play(&folder.start("--appendonly yes --appenddirname appendonlydir.kept-1"), "EXISTS late -> :1");
 }
 
 #[test]
@@ -100,23 +103,14 @@ fn append_only_files_that_the_loaded_snapshot_has_outdated_are_replaced() {
 }
 
 #[test]
-fn append_only_files_with_a_write_that_the_loaded_snapshot_lacks_are_kept() {
-    for (script, restored) in [
-        ("SET a 1 -> +OK\nSET b 1 -> +OK\nBGSAVE -> +Background saving started\nSET late 1 -> +OK", None),
-        ("SET late 1 -> +OK\nSAVE -> +OK", Some(backup())),
-    ] {
-        let folder = Folder::empty();
-        // With this delay a snapshot mostly ends after the write that it lacks.
-        let server = folder.start("--appendonly yes --rdb-key-save-delay 10000");
-        play(&server, script);
-        wait_for("the save has ended", || info(&mut server.client(), "rdb_bgsave_in_progress") == 0);
-        drop(server);
-        restored.inspect(|backup| folder.write("dump.rdb", backup));
-        // A later snapshot lacks the write too.
-        play(&folder.start(""), "EXISTS late -> :0\nSAVE -> +OK");
-        rewrite(&folder.start(""), "CONFIG SET appendonly yes");
-        play(&folder.start("--appendonly yes --appenddirname appendonlydir.kept-1"), "EXISTS late -> :1");
-    }
+fn a_write_during_a_snapshot_is_loaded_from_the_append_only_file() {
+    let folder = Folder::empty();
+    // With this delay a snapshot mostly ends after the write that it lacks.
+    let server = folder.start("--appendonly yes --rdb-key-save-delay 10000");
+    play(&server, "SET a 1 -> +OK\nSET b 1 -> +OK\nBGSAVE -> +Background saving started\nSET late 1 -> +OK");
+    wait_for("the save has ended", || info(&mut server.client(), "rdb_bgsave_in_progress") == 0);
+    drop(server);
+    play(&folder.start(""), "EXISTS late -> :1");
 }
 
 #[test]

@@ -17,6 +17,7 @@ mod cluster_shell;
 mod command_docs;
 mod corrections;
 mod current_data;
+mod default_files;
 mod dialling;
 mod early_messages;
 mod exhaustion;

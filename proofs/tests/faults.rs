@@ -125,6 +125,7 @@ seeded_faults! {
         s18_when_files_promise_nothing: "promises-no-write", "S18";
         s18_when_an_empty_replica_is_elected: "elected-while-empty", "S18";
         s18_when_a_replica_loads_during_a_forced_failover: "loads-during-failover", "S18";
+        s18_when_a_master_joins_without_its_replica: "joins-without-replica", "S18";
         s19_when_lost_writes_are_overwritten: "overwrites-lost-writes", "S19";
         s22_when_migrating_deletes_the_keys: "drop-keys-on-migrating-replica", "S22";
         // The source gives the slot away, and the target does not know it. So no node claims it.

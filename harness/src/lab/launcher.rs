@@ -66,9 +66,9 @@ impl Drop for Process {
     }
 }
 
-/// Adds the options with which every server starts: it listens on `port`, and has no save points.
+/// Adds the options with which every server starts: it listens on `port`, and writes no data files.
 /// Later options replace these.
 pub(crate) fn on_port(mut command: Command, port: u16) -> Command {
-    command.args(["--port", &port.to_string(), "--save", ""]);
+    command.args(["--port", &port.to_string(), "--save", "", "--appendonly", "no"]);
     command
 }

@@ -121,6 +121,17 @@ pub enum Objection {
     /// This replica takes over by a manual failover, and relies on its master to accept no writes. The
     /// master has forgotten that with its restart.
     ManualFailover(NodeId),
+    /// The files may lack acknowledged writes, and this replica is down. It may have them, and would replace
+    /// them by the data of its master.
+    ReplicaDown(NodeId),
+}
+
+impl Objection {
+    /// Whether only the start of another node ends the wait. The node then [waits alone](super::Wait::Alone),
+    /// because a supervisor may start that node only after this one is ready.
+    pub fn awaits_start(&self) -> bool {
+        matches!(self, Self::NoWitness | Self::ReplicaDown(_))
+    }
 }
 
 /// What a node does at its start.
@@ -224,18 +235,35 @@ impl Saved {
     /// Decides for a node that could join, but whose data lacks the keys of an import. A master would serve their
     /// slots as empty, so it stays out unless it has been replaced.
     pub(super) fn admission_without_journal(&self, rules: &Rules, heard: &[Witness<'_>]) -> Admission {
-        let Some(me) = self.node(&self.me).filter(|_| rules.start_asks_peers && self.is_master(&self.me))
-        else {
+        match rules.start_asks_peers && self.stays_master(heard) {
+            true => Admission::Wait(Objection::OldData(self.me)),
+            false => Admission::Join,
+        }
+    }
+
+    /// Decides for a node that could join, but whose files may lack acknowledged writes. A master waits until
+    /// each replica has told how far its data goes, or is forgotten. A time limit would end in a loss.
+    pub(super) fn admission_after_crash(&self, rules: &Rules, heard: &[Witness<'_>]) -> Admission {
+        if !rules.start_asks_peers || !self.stays_master(heard) {
             return Admission::Join;
-        };
+        }
+        // Peers know better than the file who follows this node now.
+        let views = heard.iter().map(|witness| witness.view).chain(heard.is_empty().then_some(self));
+        let mut known = views.filter(|view| view.is_master(&self.me)).flat_map(|view| &view.nodes);
+        known
+            .find(|n| n.master == Some(self.me) && heard.iter().all(|w| w.view.me != n.id))
+            .map_or(Admission::Join, |replica| Admission::Wait(Objection::ReplicaDown(replica.id)))
+    }
+
+    /// Whether this is a master, and no peer knows that another node has taken all its slots.
+    fn stays_master(&self, heard: &[Witness<'_>]) -> bool {
+        let Some(me) = self.node(&self.me).filter(|_| self.is_master(&self.me)) else { return false };
         let is_taken = |view: &Saved, slot| {
             view.nodes
                 .iter()
                 .any(|n| n.id != me.id && n.config_epoch > me.config_epoch && n.slots.contains(slot))
         };
-        let is_replaced =
-            is_voting(me) && heard.iter().any(|w| me.slots.iter().all(|it| is_taken(w.view, it)));
-        if is_replaced { Admission::Join } else { Admission::Wait(Objection::OldData(self.me)) }
+        !(is_voting(me) && heard.iter().any(|w| me.slots.iter().all(|it| is_taken(w.view, it))))
     }
 
     /// Objects if this master has promised more of its files than it has loaded, or can copy from the
@@ -346,6 +374,12 @@ impl fmt::Display for Objection {
             }
             Self::NoAnswer(replica) => {
                 write!(f, "My replica {replica} has not told me whether it has newer data")
+            }
+            Self::ReplicaDown(replica) => {
+                write!(
+                    f,
+                    "My files may lack my last writes, and my replica {replica}, which may have them, is down"
+                )
             }
         }
     }

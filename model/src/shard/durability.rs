@@ -8,6 +8,56 @@ use std::collections::VecDeque;
 /// A replica remembers this number of offsets that are not durable yet.
 const MAX_PENDING: usize = 256;
 
+/// When the append-only file is made durable: a value of `appendfsync`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Fsync {
+    /// Before a write is acknowledged.
+    Always,
+    /// Each second.
+    #[default]
+    EverySecond,
+    /// When the system decides to write to the disk.
+    Never,
+}
+
+impl Fsync {
+    /// Returns what a server does. Without a `directive` a master syncs before it answers, so a power failure
+    /// takes no acknowledged write back. A replica acknowledges no write to clients.
+    pub fn of(directive: Option<Self>, is_master: bool) -> Self {
+        directive.unwrap_or(if is_master { Self::Always } else { Self::EverySecond })
+    }
+}
+
+/// For how long the data files have each write that a node acknowledges. The node stores this before it
+/// relies on it, so that the next start knows whether a replica may have more.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Promise {
+    /// A crash may lose writes.
+    #[default]
+    Nothing,
+    /// Until the machine starts again. It has this boot number now.
+    UntilReboot(u32),
+    /// Each write is durable before its reply, or the node has ended after its last save.
+    Always,
+}
+
+impl Promise {
+    /// Returns the promise of a running node. Its `boot` number is 0 if the system has none.
+    pub fn of(log: &Log, syncs_each_write: bool, boot: u32) -> Self {
+        match log.durable() {
+            Some(group) if syncs_each_write && group >= log.written => Self::Always,
+            Some(_) if boot != 0 => Self::UntilReboot(boot),
+            _ => Self::Nothing,
+        }
+    }
+
+    /// Whether the files have each acknowledged write at a start. A file that ends within a write may
+    /// have lost earlier ones too, whatever the boot number says, unless these were durable.
+    pub fn holds(self, boot: u32, is_cut: bool) -> bool {
+        self == Self::Always || self == Self::UntilReboot(boot) && !is_cut
+    }
+}
+
 /// What a server knows of its append-only file. By default that is switched off.
 #[derive(Clone, Copy, Debug, Default)]
 #[non_exhaustive]
@@ -178,6 +228,23 @@ mod tests {
         assert!(count(log(3), 4).suffice(false, 1) && !count(log(3), 4).suffice(true, 1));
         assert!(!count(Log { is_listed: false, ..log(3) }, 0).local);
         assert!(!count(Log { may_lack_writes: true, ..log(3) }, 0).local);
+    }
+
+    #[test]
+    fn only_durable_files_keep_their_promise_through_a_power_failure() {
+        let kept = |promise: Promise| {
+            [(7, false), (7, true), (8, false)].map(|(boot, cut)| promise.holds(boot, cut))
+        };
+        let synced = Log { written: 3, ..log(3) };
+        assert_eq!(kept(Promise::of(&synced, true, 7)), [true; 3]);
+        assert_eq!(kept(Promise::of(&synced, false, 7)), [true, false, false]);
+        assert_eq!(
+            kept(Promise::of(&log(3), true, 7)),
+            [true, false, false],
+            "a new master before its fsync"
+        );
+        assert_eq!(kept(Promise::of(&Log { is_listed: false, ..synced }, true, 7)), [false; 3]);
+        assert!(!Promise::of(&synced, false, 0).holds(0, false));
     }
 
     #[test]

@@ -59,6 +59,16 @@ impl Lineage {
         if self.writes_stream(stream) { self.written.min(now) } else { now }
     }
 
+    /// Whether this node, which has not joined, waits for each replica that is down. A master does so unless a
+    /// [promise](super::durability::Promise) shows that its files have each acknowledged write.
+    ///
+    /// - **Source**: none, Redis has no such rule
+    /// - **Worlds**: `shard-restart-both`, `shard-silent-replica`, `shard-master-syncs`
+    /// - **Seeded faults**: `JoinsWithoutReplica` (S18)
+    pub fn awaits_replicas(&self, has_all_writes: bool) -> bool {
+        self.following.is_none() && !has_all_writes && !mutation!(self, JoinsWithoutReplica)
+    }
+
     /// Returns where the data comes from, as long as this node has not joined the cluster.
     pub fn origin(&self, has_keys: bool) -> Origin {
         match &self.origin {

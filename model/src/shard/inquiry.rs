@@ -120,6 +120,8 @@ pub enum InquiryEvent {
         /// Whether the journal of an import is [missing](super::journal::Known::missing).
         lacks_journal: bool,
     },
+    /// The loaded files may lack acknowledged writes, because no [promise](super::durability::Promise) holds.
+    MayLackWrites,
 }
 
 /// What a node that starts knows of itself.
@@ -170,6 +172,9 @@ pub struct Inquiry {
     /// Whether the loaded data lacks the keys of an import, and no operator has accepted that.
     #[cfg_attr(feature = "serde", serde(default))]
     lacks_journal: bool,
+    /// Whether the loaded files may lack acknowledged writes, and no operator has accepted that.
+    #[cfg_attr(feature = "serde", serde(default))]
+    may_lack_writes: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -183,8 +188,8 @@ struct Peer {
 impl Inquiry {
     /// Returns the state of a node with this nodes.conf that has asked no peer yet.
     pub fn new(saved: Saved) -> Self {
-        let (peers, earlier, asked) = Default::default();
-        Self { saved, peers, earlier, asked, waves: 0, has_company: false, turn: 0, lacks_journal: false }
+        let (peers, earlier, asked, has_company, lacks_journal, may_lack_writes) = Default::default();
+        Self { saved, peers, earlier, asked, waves: 0, has_company, turn: 0, lacks_journal, may_lack_writes }
     }
 
     /// The name of this node.
@@ -210,11 +215,15 @@ impl Inquiry {
             }
             InquiryEvent::Overruled => {
                 self.peers.clear();
-                (self.has_company, self.lacks_journal) = (true, false);
+                (self.has_company, self.lacks_journal, self.may_lack_writes) = (true, false, false);
                 return Vec::new();
             }
             InquiryEvent::Loaded { lacks_journal } => {
                 self.lacks_journal = lacks_journal;
+                return Vec::new();
+            }
+            InquiryEvent::MayLackWrites => {
+                self.may_lack_writes = true;
                 return Vec::new();
             }
         }
@@ -268,6 +277,7 @@ impl Inquiry {
         };
         let admission = match self.saved.admission(rules, start, &heard, &busy) {
             Admission::Join if self.lacks_journal => self.saved.admission_without_journal(rules, &heard),
+            Admission::Join if self.may_lack_writes => self.saved.admission_after_crash(rules, &heard),
             admission => admission,
         };
         let is_awaited = |(Busy::Loading(at) | Busy::Silent(at)): &Busy| {

@@ -16,6 +16,7 @@
 //! | [`durability`] | which writes an append-only file confirms; the counts of WAIT and WAITAOF |
 //! | [`conf`] | which nodes.conf counts at a start |
 //! | [`journal`] | which journals of imports complete a snapshot |
+//! | [`newest`] | whether a start loads the snapshot or the append-only file |
 //! | [`keeping`] | which data files may be destroyed |
 //!
 //! [`Lineage`] and [`Inquiry`] have a state, which only their functions `step` change. [`Waking`] and
@@ -54,6 +55,7 @@ pub mod journal;
 pub mod keeping;
 mod lineage;
 mod name;
+pub mod newest;
 mod origin;
 mod service;
 mod sync;

@@ -11,7 +11,7 @@ use crate::types::key_slot::key_slot;
 pub enum Wait {
     /// It loads data, or stays out because of an objection.
     Loading,
-    /// It waits for a first other node ([`crate::Objection::NoWitness`]). To clients and peers it is a node
+    /// It waits for the start of another node ([`crate::Objection::awaits_start`]). To clients and peers it is a node
     /// whose cluster is down, so that nodes can be started one after the other.
     Alone,
     /// It wants to copy its replica ([`crate::Admission::Copy`]), which it recognizes by these arguments of

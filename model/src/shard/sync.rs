@@ -178,11 +178,11 @@ impl Lineage {
     }
 
     /// Whether this replica saves its data before it takes a dump that contains `start`. It does so if it
-    /// has writes that its master has not loaded. It was down or partitioned then, so the master could not copy
-    /// them. If the save fails, it keeps its data.
+    /// has writes that its master has not loaded. It did not follow that master then, or an operator has let the
+    /// master join without it. If the save fails, it keeps its data.
     ///
     /// - **Source**: none, Redis has no such rule
-    /// - **Worlds**: `shard-restart-both`
+    /// - **Worlds**: `shard-restart-after-promotion`
     /// - **Seeded faults**: `OverwritesLostWrites` (S19)
     pub fn saves_before_dump(&self, offset: u64, has_keys: bool, start: &Start) -> bool {
         self.replica_data(offset, has_keys).is_some_and(|data| start.lacks(&data))

@@ -3,5 +3,6 @@
 mod conf;
 mod inquiry;
 mod lineage;
+mod newest;
 mod origin;
 mod waking;

@@ -229,6 +229,7 @@ fn apply(call: &mut Call<'_>, changed: &[&'static str]) -> Result<(), (&'static 
     if changed.contains(&key::APPENDONLY.name) && !call.switch_aof() {
         return Err((key::APPENDONLY.name, "Unable to turn on AOF. Check server logs.".to_owned()));
     }
+    call.server().renew_promise();
     if changed.contains(&key::AOF_DISABLE_AUTO_GC.name) && !call.control.config.yes(key::AOF_DISABLE_AUTO_GC)
     {
         call.server().remove_history();

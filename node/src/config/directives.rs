@@ -141,8 +141,8 @@ directives! {
     AOF_REWRITE_CPULIST "aof_rewrite_cpulist" "" Text "" FIXED IDLE;
     APPENDDIRNAME "appenddirname" "" Text "appendonlydir" FIXED USED;
     APPENDFILENAME "appendfilename" "" Text "appendonly.aof" FIXED USED;
-    APPENDFSYNC "appendfsync" "" Word(&["everysec", "always", "no"]) "everysec" CHANGES USED;
-    APPENDONLY "appendonly" "" YesNo "no" CHANGES USED;
+    APPENDFSYNC "appendfsync" "" Word(&["everysec", "always", "no", "auto"]) "auto" CHANGES USED;
+    APPENDONLY "appendonly" "" YesNo "yes" CHANGES USED;
     AUTO_AOF_REWRITE_MIN_SIZE "auto-aof-rewrite-min-size" "" Memory(0, i64::MAX) "67108864" CHANGES USED;
     AUTO_AOF_REWRITE_PERCENTAGE "auto-aof-rewrite-percentage" "" Int(0, i32::MAX as i64) "100" CHANGES USED;
     BGSAVE_CPULIST "bgsave_cpulist" "" Text "" FIXED IDLE;

@@ -67,6 +67,11 @@ impl Config {
         self.bytes(key) == b"yes"
     }
 
+    /// Whether the configuration names a directive, or it was set since the start.
+    pub(crate) fn is_given<T: ?Sized>(&self, key: Key<T>) -> bool {
+        self.values.contains_key(key.name)
+    }
+
     /// The value of any directive.
     fn value(&self, directive: &Directive) -> &[u8] {
         self.values.get(directive.name).map_or(directive.default.as_bytes(), Vec::as_slice)
@@ -399,7 +404,7 @@ mod tests {
             ("notify-keyspace-events", "x1", "Invalid event class character. Use 'Ag$lshzxeKEtmdn'."),
             ("unixsocketperm", "888", "argument couldn't be parsed as an octal number"),
             ("proc-title-template", "{x}", "template format is invalid or contains unknown variables"),
-            ("appendfsync", "x", "argument(s) must be one of the following: everysec, always, no"),
+            ("appendfsync", "x", "argument(s) must be one of the following: everysec, always, no, auto"),
             ("save", "1 x", "Invalid save parameters"),
             ("dbfilename", "a/b", "dbfilename can't be a path, just a filename"),
             ("appenddirname", "a/b", "appenddirname can't be a path, just a dirname"),

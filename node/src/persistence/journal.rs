@@ -152,7 +152,7 @@ impl Control {
     /// Returns the name of a journal that this start needs and has not found, and the slots of its keys.
     pub(crate) fn missing_journal(&self) -> Option<String> {
         const SHOWN: usize = 16;
-        let has_snapshots = !self.config.yes(key::APPENDONLY) && self.has_snapshots();
+        let has_snapshots = !self.aof.is_on() && self.has_snapshots();
         let job = self.saves.journals.missing(&self.moves.imports).filter(|_| has_snapshots)?;
         let slots = self.saves.journals.recorded.iter().filter(|(it, _)| *it == job);
         let ranges =
@@ -219,7 +219,7 @@ fn place(config: &Config) -> (PathBuf, String) {
 }
 
 /// Returns the files of journals whose names have this end.
-fn files_with(config: &Config, end: &str) -> Vec<(JobName, PathBuf)> {
+pub(super) fn files_with(config: &Config, end: &str) -> Vec<(JobName, PathBuf)> {
     let (directory, prefix) = place(config);
     let job = |name: &str| JobName::parse(name.strip_prefix(&prefix)?.strip_suffix(end)?.as_bytes());
     let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();

@@ -7,6 +7,8 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use slotproof_model::shard::newest::Kind;
+
 use super::{LoadRules, LoadStep, RdbLoad, load_aof};
 use crate::config::key;
 use crate::engine::{Control, Shared};
@@ -79,9 +81,9 @@ pub async fn load_rdb(shared: &Shared, file: &mut FileReader, rules: LoadRules) 
     Ok(load)
 }
 
-/// Loads the saved data before clients get any. An error ends the start.
+/// Loads the newest saved data before clients get any. An error ends the start.
 pub(crate) async fn load_at_start(shared: &Shared) -> Result<(), String> {
-    if shared.borrow().control.config.yes(key::APPENDONLY) {
+    if shared.borrow_mut().control.newest_files()? == Kind::Log {
         return load_aof(shared).await;
     }
     shared.borrow_mut().control.survey_files(None)?;

@@ -24,7 +24,9 @@ pub(crate) mod version;
 mod writing;
 
 pub use appending::Aof;
-pub(crate) use appending::{Requests, RewriteOutcome, load_aof, load_aof_parts, write_gathered};
+pub(crate) use appending::{
+    Requests, RewriteOutcome, convert_files, load_aof, load_aof_parts, write_gathered,
+};
 pub(crate) use barrier::{Barrier, DataFiles, Waiter};
 pub(crate) use dump::RawStep;
 pub use dump::{Dump, DumpStep};

@@ -176,10 +176,12 @@ impl Control {
     }
 
     /// Whether there is an RDB file that a start would load, or there will be one. The thread of a save
-    /// that was given up may still be renaming its file.
+    /// that was given up may still be renaming its file. Only a snapshot keeps a start from loading an
+    /// append-only file that was switched off.
     pub(super) fn has_snapshots(&self) -> bool {
         let is_written = self.is_saving() || self.saves.turn.try_lock().is_err();
         is_written
+            || self.aof.has_files()
             || self.has_save_points()
             || self.snapshot_path().exists()
             || self.saves.first_path.exists()
@@ -495,6 +497,13 @@ impl Server<'_> {
                 true => log.notice("Background saving terminated with success"),
                 false => log.warning("Background saving error"),
             }
+        }
+        if is_saved
+            && self.control.stopping
+            && running.changes == self.data.changes()
+            && running.progress.is_some()
+        {
+            self.control.note_saved_end();
         }
         self.answer_saved(running.waiting, is_saved);
         is_saved

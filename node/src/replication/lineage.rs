@@ -78,6 +78,9 @@ impl Server<'_> {
 
     /// Gives an event to the lineage, and does what that asks for.
     pub(crate) fn lineage_step(&mut self, event: Event) -> Outcome {
+        if matches!(event, Event::Follows | Event::Promoted(_)) {
+            self.control.aof.set_role(matches!(event, Event::Promoted(_)));
+        }
         let before = self.stream();
         let (mut stream, replication) = (before, &mut self.control.replication);
         let outcome = match self.control.trace.is_on() {

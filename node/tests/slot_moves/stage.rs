@@ -188,7 +188,7 @@ fn command(program: &std::ffi::OsStr, options: &[String]) -> Command {
     let mut command = Command::new(program);
     let (variables, options): (Vec<_>, Vec<_>) = options.iter().partition(|it| it.starts_with("SLOTPROOF_"));
     command.envs(variables.iter().filter_map(|it| it.split_once('=')));
-    command.args(["--save", ""]).args(options);
+    command.args(["--save", "", "--appendonly", "no"]).args(options);
     command
 }
 

@@ -38,7 +38,9 @@ impl Policy {
     pub(crate) fn read(peer: &mut Peer) -> io::Result<Self> {
         let value = peer.directive("appendfsync")?;
         let all = [Fsync::No, Fsync::Everysec, Fsync::Always];
-        let fsync = all.into_iter().find(|it| value.as_deref() == Some(it.name()));
+        // With `auto`, a Slotproof node syncs each write that it acknowledges as a master.
+        let value = value.as_deref().map(|it| if it == "auto" { "always" } else { it });
+        let fsync = all.into_iter().find(|it| value == Some(it.name()));
         let always_syncs = fsync == Some(Fsync::Always)
             && peer.directive("no-appendfsync-on-rewrite")?.as_deref() == Some("no");
         Ok(Self { fsync, always_syncs })

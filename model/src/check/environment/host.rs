@@ -61,6 +61,8 @@ pub(crate) trait Host<K: Keys> {
     fn is_open(&self, s: &Self::State, node: usize, peer: usize) -> bool;
     /// Returns whether an append-only file becomes durable in a step of its own.
     fn may_lose_power(&self, s: &Self::State, node: usize) -> bool;
+    /// Whether the nodes have the default of `appendfsync`, and not `everysec`.
+    fn masters_sync(&self, s: &Self::State) -> bool;
     /// Returns the time of a history that begins now.
     fn time(&self, s: &Self::State) -> u64;
 

@@ -34,7 +34,7 @@ impl Assumption {
         Self {
             name: "nodes have an append-only file",
             dropped_by: Some("`files`"),
-            meaning: "A server has only snapshots by default",
+            meaning: "Redis and Valkey have only snapshots by default",
             needs: "`[streams]`, a key and a restart",
             applies: |s| {
                 restarts_with_keys(s)

@@ -16,6 +16,10 @@ pub struct StreamSpec {
     /// at once, and is made durable later. With `snapshot`, a node may save its data at any moment, or
     /// never. With `none`, a node starts without data.
     pub files: DataFiles,
+    /// A master makes its append-only file durable with each write, as a Slotproof node does without the
+    /// directive `appendfsync`. Without this key all nodes have `appendfsync everysec`.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub masters_sync: bool,
     /// The replicas of a master that is down ask for votes in the order of their delays, so their
     /// offsets decide. This assumes that all nodes hear of the failure, and that the replicas hear each
     /// other, before the first delay expires. Without this key the delays may end in any order.
@@ -47,6 +51,7 @@ impl Default for StreamSpec {
         Self {
             writes: 1,
             files: DataFiles::default(),
+            masters_sync: false,
             ranks_decide: false,
             clocks_set_back: false,
             offset_capacity: 30,
@@ -70,6 +75,9 @@ impl Scenario {
         }
         if streams.ranks_decide && self.options.votes_split_again {
             return wrong("only one of `ranks_decide` and `votes_split_again`");
+        }
+        if streams.masters_sync && streams.files != DataFiles::AppendOnly {
+            return wrong("append-only files for `masters_sync`");
         }
         if streams.files == DataFiles::None && self.nodes.iter().any(|node| node.old_backup) {
             return wrong("files for an `old_backup`");

@@ -97,6 +97,10 @@ impl<'r> Host<Followed> for Simulation<'r> {
         run.setup.streams().is_some()
     }
 
+    fn masters_sync(&self, run: &Run<'r>) -> bool {
+        run.setup.streams().is_some_and(|streams| streams.masters_sync)
+    }
+
     fn time(&self, run: &Run<'r>) -> u64 {
         run.clock()
     }

@@ -20,7 +20,7 @@ use super::remarks::Remarks;
 use crate::config::key;
 use crate::engine::{Control, Shared};
 use crate::net::{Client, Dialer, Login, probe};
-use crate::persistence::{Loading, load_journals};
+use crate::persistence::{Loading, convert_files, load_journals};
 use crate::replication::copy_from_replica;
 use crate::trace::{ShardEvent, TraceWriter, Tracer};
 
@@ -138,6 +138,9 @@ impl Inquiry {
             self.ask_after(Duration::ZERO, shared).await;
         }
         let mut missing = self.note_missing_journal(None, shared);
+        if shared.borrow().control.awaits_replicas() {
+            self.step(InquiryEvent::MayLackWrites);
+        }
         loop {
             let node_timeout = shared.borrow().control.config.int(key::CLUSTER_NODE_TIMEOUT).unsigned_abs();
             let is_late = begun.elapsed().as_millis() > Limit::Late.millis(node_timeout).into();
@@ -151,8 +154,13 @@ impl Inquiry {
                 shared.borrow_mut().control.views.has_old_files = is_old || is_behind;
                 return Ok(());
             }
-            if let (Admission::Join, Some(journal)) = (&admission, &missing) {
-                shared.borrow_mut().server().join_without(journal);
+            if admission == Admission::Join {
+                missing.take().inspect(|journal| shared.borrow_mut().server().join_without(journal));
+                // Files are converted only if they count, and the answers may be too old afterwards.
+                if convert_files(shared).await? {
+                    self.ask_after(Duration::ZERO, shared).await;
+                    continue;
+                }
             }
             let (kind, text) = match &admission {
                 Admission::Join if self.asked.is_some() && !has_witness => {
@@ -195,7 +203,7 @@ impl Inquiry {
                 log.warning(&text);
                 logged = Some((text, Instant::now()));
             }
-            if admission == Admission::Wait(Objection::NoWitness) {
+            if matches!(&admission, Admission::Wait(why) if why.awaits_start()) {
                 say_ready();
                 match self.ask_alone(shared).await {
                     ControlFlow::Continue(()) => continue,
@@ -288,6 +296,7 @@ fn explain(why: &Objection, gap: Option<&(Gap, String)>, remarks: &Remarks) -> (
             None => "no-witness",
         },
         (Objection::ManualFailover(_), _) => "manual-failover",
+        (Objection::ReplicaDown(_), _) => "replica-down",
     };
     (kind, format!("{why}. I do not join the cluster {}", until(why)))
 }
@@ -314,6 +323,7 @@ fn until(why: &Objection) -> &'static str {
         Objection::NoWitness => "before one of them starts",
         Objection::ManualFailover(_) => "before that failover has finished or timed out",
         Objection::NoAnswer(_) => "before it answers, is down, or has replaced me",
+        Objection::ReplicaDown(_) => "before it starts. If it is gone, send me CLUSTER FORGET with its name",
     }
 }
 

@@ -168,6 +168,11 @@ impl Directory {
         })
     }
 
+    /// Whether another server writes these files.
+    pub(crate) fn is_in_use(&self, locks: &NameLocks) -> bool {
+        locks.is_in_use(&self.path_of(b"manifest"))
+    }
+
     /// Makes the names of the files in the directory durable.
     fn sync(&self) -> io::Result<()> {
         disk::sync_names(&self.path)

@@ -231,7 +231,9 @@ impl Aof {
             }
         };
         let at = self.flights.back().map_or(target.len, |last| last.at + last.len as u64);
-        let sync = self.fsync == Fsync::Always && !no_fsync;
+        // A master that has become a replica may still owe replies.
+        let owes_replies = !self.waiting.is_empty();
+        let sync = Fsync::of(self.directive, self.is_master || owes_replies) == Fsync::Always && !no_fsync;
         let (len, capacity, begun) = (bytes.len(), bytes.capacity(), Instant::now());
         let progress = self.gathered.is_empty().then_some(self.reached.gathered);
         self.flights.push_back(Flight { group, at, len, capacity, sync, progress, begun, done: None });

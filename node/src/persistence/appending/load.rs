@@ -362,6 +362,7 @@ impl PartLoad<'_> {
             offline.omissions.push(format!("the last {rest} bytes of {name}, where a write is incomplete"));
             return Ok(len);
         }
+        engine.control.aof.was_cut = true;
         log.warning(&format!("!!! Warning: short read while loading the AOF file {name}!!!"));
         log.warning(&format!("!!! Truncating the AOF {name} at offset {len} !!!"));
         // A damaged length looks like an early end, and whole requests may follow it.

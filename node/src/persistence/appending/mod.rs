@@ -11,9 +11,12 @@
 //! - `always`: another thread writes and calls fsync. New writes gather until it is done. If that
 //!   takes long, a few threads do this at the same time.
 //!
+//! With `auto`, which is the default, a master uses `always` and a replica `everysec`.
+//!
 //! While the disk is slow or fails, the main thread leaves all writing to the other thread.
 
 mod barrier;
+mod convert;
 mod groups;
 mod load;
 mod name;
@@ -28,7 +31,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use slotproof_model::Progress;
-use slotproof_model::shard::durability::Log;
+use slotproof_model::shard::durability::{Fsync, Log};
 use tokio::sync::Notify;
 
 use crate::config::{Config, key};
@@ -38,6 +41,7 @@ use crate::persistence::aof::{Directory, Manifest};
 use crate::persistence::{NameLocks, version};
 
 pub(crate) use barrier::AofBarrier;
+pub(crate) use convert::convert_files;
 use groups::{Done, Flight, Handoff, Target};
 pub(crate) use load::{load_aof, load_aof_parts};
 pub(crate) use requests::Requests;
@@ -47,18 +51,6 @@ pub(crate) use write::write_gathered;
 
 /// No more writes run while this number of bytes waits to be written.
 const MOST_GATHERED: usize = 64 * 1024 * 1024;
-
-/// When the file is made durable (`appendfsync`).
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Fsync {
-    /// The file is made durable before a write is acknowledged.
-    Always,
-    /// The file is made durable each second.
-    #[default]
-    EverySecond,
-    /// The system decides when it writes to the disk.
-    Never,
-}
 
 /// Whether there is an append-only file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -98,9 +90,15 @@ pub struct Aof {
     /// Where the files are; absent until they are needed.
     directory: Option<Directory>,
     /// Keeps other servers out of the directory, from its first use to the end of the process.
-    locks: NameLocks,
+    pub(super) locks: NameLocks,
     manifest: Manifest,
+    /// `appendfsync`, unless it is `auto`.
+    directive: Option<Fsync>,
+    is_master: bool,
+    /// What follows from these two.
     fsync: Fsync,
+    /// Whether the start has cut an incomplete end off.
+    pub(crate) was_cut: bool,
     /// Whether the files are being loaded. Their writes must not be written to them again.
     is_loading: bool,
     /// The file that writes go to.
@@ -198,7 +196,10 @@ impl Default for Aof {
             directory: None,
             locks: NameLocks::default(),
             manifest: Manifest::default(),
+            directive: None,
+            is_master: true,
             fsync: Fsync::default(),
+            was_cut: false,
             is_loading: false,
             target: None,
             gathered: Vec::new(),
@@ -247,11 +248,24 @@ impl Default for Aof {
 impl Aof {
     /// Reads the directives that are needed often.
     pub(crate) fn configure(&mut self, config: &Config) {
-        self.fsync = match config.bytes(key::APPENDFSYNC) {
-            b"always" => Fsync::Always,
-            b"no" => Fsync::Never,
-            _ => Fsync::EverySecond,
+        self.directive = match config.bytes(key::APPENDFSYNC) {
+            b"always" => Some(Fsync::Always),
+            b"everysec" => Some(Fsync::EverySecond),
+            b"no" => Some(Fsync::Never),
+            _ => None,
         };
+        self.fsync = Fsync::of(self.directive, self.is_master);
+    }
+
+    /// Notes a new role. A new master makes the writes of its former master durable at once.
+    pub(crate) fn set_role(&mut self, is_master: bool) {
+        (self.is_master, self.synced) = (is_master, None);
+        self.fsync = Fsync::of(self.directive, is_master);
+    }
+
+    /// Whether a start would find an append-only file that this process has loaded or written.
+    pub(crate) fn has_files(&self) -> bool {
+        !self.manifest.is_empty()
     }
 
     /// Whether it is switched on.
@@ -259,10 +273,10 @@ impl Aof {
         matches!(self.state, State::On | State::Beginning)
     }
 
-    /// Whether `appendfsync` is `always`.
+    /// Whether the file is on, and replies wait for its fsync.
     #[inline]
     pub(crate) fn syncs_always(&self) -> bool {
-        self.fsync == Fsync::Always
+        self.fsync == Fsync::Always && self.state != State::Off
     }
 
     /// Whether writes are gathered. Before the first rewrite has begun no file needs them.
@@ -447,6 +461,7 @@ impl Server<'_> {
     pub(crate) fn aof_cron(&mut self) {
         self.aof_file_cron();
         self.aof_rewrite_cron();
+        self.renew_promise();
     }
 
     /// Has a client woken when there may be room for more writes.

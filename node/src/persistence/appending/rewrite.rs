@@ -133,6 +133,10 @@ impl Call<'_> {
             (false, true) => {
                 let in_exec = self.session().in_exec;
                 self.server().stop_aof(in_exec);
+                if !in_exec {
+                    // A snapshot counts as newer only if the file gets no write after its beginning.
+                    self.server().finish_writing();
+                }
                 true
             }
             _ => true,
@@ -190,7 +194,7 @@ impl Server<'_> {
         true
     }
 
-    fn stop_aof(&mut self, in_exec: bool) {
+    pub(super) fn stop_aof(&mut self, in_exec: bool) {
         if !in_exec {
             // A transaction is handed over as a whole, or not at all.
             self.hand_over();
@@ -410,10 +414,11 @@ impl Server<'_> {
             aof.stats.last_copied = rewrite.dump.copied();
         }
         log.notice("Background AOF rewrite finished successfully");
+        aof.ring.notify_one();
         if aof.state == State::Beginning && aof.target.is_some() {
             aof.state = State::On;
+            self.control.note_logged_snapshot();
         }
-        aof.ring.notify_one();
     }
 
     fn rewrite_failed(&mut self) {

@@ -157,7 +157,8 @@ impl Server<'_> {
     /// Returns false if it must not end: the first rewrite has not succeeded yet, and the data
     /// would be lost.
     pub(crate) fn end_aof(&mut self, force: bool) -> bool {
-        let is_beginning = self.control.aof.state == State::Beginning && self.control.aof.is_rewriting();
+        let (aof, has_served) = (&self.control.aof, self.control.loading.is_none());
+        let is_beginning = aof.state == State::Beginning && aof.is_rewriting() && has_served;
         if is_beginning && !force {
             self.control.log.warning("Writing initial AOF, can't exit.");
             return false;
@@ -174,10 +175,11 @@ impl Server<'_> {
         }
         self.control.log.notice("Calling fsync() on the AOF file.");
         self.finish_writing();
-        if let Some(target) = &self.control.aof.target
-            && let Err(e) = target.file.sync(target.len)
-        {
-            self.control.log.warning(&format!("Fail to fsync the AOF file: {}.", reason(&e)));
+        let aof = &self.control.aof;
+        match aof.target.as_ref().map(|target| target.file.sync(target.len)) {
+            Some(Err(e)) => self.control.log.warning(&format!("Fail to fsync the AOF file: {}.", reason(&e))),
+            _ if aof.facts().is_whole() && aof.gathered.is_empty() => self.control.note_saved_end(),
+            _ => {}
         }
         true
     }

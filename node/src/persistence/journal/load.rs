@@ -8,7 +8,6 @@ use slotproof_model::shard::{Event, journal};
 use slotproof_model::{Progress, SlotSet};
 
 use super::{VERSION, end_line, files_with, first_line, last_line};
-use crate::config::key;
 use crate::engine::{Control, Place, Shared};
 use crate::persistence::aof::AofReader;
 use crate::persistence::{FileReader, version};
@@ -24,7 +23,7 @@ pub(crate) async fn load_journals(shared: &Shared) -> Result<(), String> {
             control.saves.journals.find(&control.config);
         }
         keep_orphaned_journals(control);
-        if control.config.yes(key::APPENDONLY) {
+        if control.aof.is_on() {
             return Ok(());
         }
     }

@@ -4,6 +4,7 @@
 //! kept gets a second name before a save, a dump or a rewrite replaces it. If that fails, it is not replaced.
 
 mod names;
+mod newest;
 mod register;
 
 use std::collections::BTreeSet;
@@ -17,7 +18,7 @@ use slotproof_model::shard::keeping::{Content, Fate, LATEST_FILES, Source, fate}
 
 use super::aof::{Directory, Manifest, reason};
 use crate::config::key;
-use crate::disk;
+use crate::disk::{self, boot_number};
 use crate::engine::{Control, Server};
 
 /// What a server knows of its data files.
@@ -28,6 +29,10 @@ pub(crate) struct Keeper {
     loaded: Option<Known>,
     /// Whether that file is known to be a restored backup.
     is_backup: bool,
+    /// Whether the server has given the content of that file up.
+    has_dropped_loaded: bool,
+    /// Whether the start has found an append-only file.
+    has_log: bool,
     /// Whether the server has loaded any keys.
     had_keys: bool,
     /// A restored backup whose keys this master does not serve.
@@ -62,6 +67,7 @@ pub(super) struct Installer {
     /// Absent if the new file is never to be replaced.
     source: Option<Source>,
     covers: Option<Stamp>,
+    follows: Option<Stamp>,
     stores: bool,
 }
 
@@ -93,7 +99,14 @@ impl Installer {
     pub(super) fn note(&self, path: &Path) -> Option<disk::File> {
         let (stamp, source, register) = (Stamp::of(path)?, self.source?, &mut lock(&self.state).register);
         let fate = fate(Some(source), Content::InUse);
-        register.note(Known { path: path.to_owned(), stamp, source, fate, covers: self.covers });
+        register.note(Known {
+            path: path.to_owned(),
+            stamp,
+            source,
+            fate,
+            covers: self.covers,
+            follows: self.follows,
+        });
         self.stores.then(|| register.store().ok())?
     }
 }
@@ -105,6 +118,7 @@ impl Control {
             state: Arc::clone(&self.saves.keeper.shared),
             source: Some(source),
             covers: None,
+            follows: None,
             stores: self.stores_register(),
         }
     }
@@ -113,9 +127,17 @@ impl Control {
     /// files are outdated. A later write changes their stamp, so that they are kept.
     pub(super) fn snapshot_installer(&self) -> Installer {
         let (directory, manifest) = self.log_on_disk();
-        let covers = Stamp::of_log(&directory, &manifest)
-            .filter(|_| self.fate_of_log(&directory, &manifest) == Fate::Replace);
-        Installer { covers, stores: self.stores_register() || covers.is_some(), ..self.installer() }
+        let follows = Stamp::of_log(&directory, &manifest);
+        let covers = follows.filter(|_| self.fate_of_log(&directory, &manifest) == Fate::Replace);
+        let log = self.aof.facts();
+        let source = Some(if log.is_whole() && !log.is_failing { Source::Logged } else { Source::Written });
+        Installer {
+            source,
+            covers,
+            follows,
+            stores: self.stores_register() || covers.is_some(),
+            ..self.installer()
+        }
     }
 
     /// Returns the append-only files that a start would find, whether or not they are in use.
@@ -139,7 +161,7 @@ impl Control {
 
     /// Whether the next start has to know who has written the files.
     fn stores_register(&self) -> bool {
-        self.config.yes(key::CLUSTER_ENABLED) || self.config.yes(key::APPENDONLY)
+        self.config.yes(key::CLUSTER_ENABLED) || self.config.yes(key::APPENDONLY) || self.saves.keeper.has_log
     }
 
     fn note_file(&self, file: Known) {
@@ -160,7 +182,7 @@ impl Control {
         let source = if self.stores_register() { source } else { Some(Source::Written) };
         let fate = fate(source, Content::InUse);
         Some((
-            Known { path, stamp, source: source.unwrap_or(Source::Found), fate, covers: None },
+            Known { path, stamp, source: source.unwrap_or(Source::Found), fate, covers: None, follows: None },
             source.is_none(),
         ))
     }
@@ -169,7 +191,7 @@ impl Control {
     /// loaded the append-only file. An error ends the start.
     pub(super) fn survey_files(&mut self, log: Option<(&Directory, &Manifest)>) -> Result<(), String> {
         let (place, name) = (std::env::current_dir().unwrap_or_default(), self.config.text(key::DBFILENAME));
-        lock(&self.saves.keeper.shared).register = Register::read(place.join(format!("{name}.own")))?;
+        lock(&self.saves.keeper.shared).register.check_promise(boot_number(), self.aof.was_cut);
         self.saves.keeper.kept_names = names::kept_in(&place).collect();
         let mut loaded = self.look_at(place.join(&*name));
         if let Some((directory, manifest)) = log {
@@ -186,8 +208,12 @@ impl Control {
         } else if let Some((snapshot, _)) = &mut loaded {
             let (directory, manifest) = self.log_on_disk();
             let register = &lock(&self.saves.keeper.shared).register;
-            snapshot.covers =
-                Stamp::of_log(&directory, &manifest).filter(|log| register.covers(snapshot.stamp, *log));
+            snapshot.follows = Stamp::of_log(&directory, &manifest);
+            snapshot.covers = snapshot.follows.filter(|log| register.covers(snapshot.stamp, *log));
+            if snapshot.source == Source::Logged && snapshot.covers != snapshot.follows {
+                // The append-only file beside it has other data.
+                snapshot.source = Source::Written;
+            }
         }
         if let Some((file, is_backup)) = loaded {
             self.note_file(file.clone());
@@ -237,7 +263,7 @@ impl Control {
         let kept = directory.files().and_then(|files| names::keep_files(directory.path(), &files, fate));
         let kept = kept.map_err(|e| not_kept(directory.path(), &e))?;
         let source = if fate == Fate::Keep { Source::Found } else { Source::Logged };
-        self.note_file(Known { path, stamp, source, fate: Fate::Replace, covers: None });
+        self.note_file(Known { path, stamp, source, fate: Fate::Replace, covers: None, follows: None });
         self.note_kept(directory.path(), &kept, fate);
         Ok(())
     }
@@ -303,6 +329,7 @@ impl Control {
     /// Notes what has become of the content of the file that was loaded.
     fn note_content(&mut self, content: Content) {
         let Some(file) = &mut self.saves.keeper.loaded else { return };
+        self.saves.keeper.has_dropped_loaded = true;
         let before = file.fate;
         file.note(content);
         if file.fate != before {

@@ -6,6 +6,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::{fmt, fs};
 
+use slotproof_model::shard::durability::Promise;
 use slotproof_model::shard::keeping::{Content, Fate, Source, fate};
 
 use crate::disk::{self, File};
@@ -25,6 +26,15 @@ impl Stamp {
     pub(super) fn of(path: &Path) -> Option<Self> {
         let about = fs::symlink_metadata(path).ok().filter(fs::Metadata::is_file)?;
         Some(Self(about.len(), about.mtime(), about.mtime_nsec()))
+    }
+
+    /// Returns the time of the last write, as Unix time in seconds.
+    pub(super) fn seconds(self) -> i64 {
+        self.1
+    }
+
+    pub(super) fn is_after(self, other: Self) -> bool {
+        (self.1, self.2) > (other.1, other.2)
     }
 
     /// Returns one stamp for all append-only files of a manifest: their total size, and the latest time.
@@ -66,6 +76,19 @@ fn covering_line(snapshot: Stamp, log: Stamp) -> String {
     format!("covers {snapshot} {log}\n")
 }
 
+/// Returns the line which says that a snapshot is newer than the append-only files. It may lack their writes.
+fn following_line(snapshot: Stamp, log: Stamp) -> String {
+    format!("follows {snapshot} {log}\n")
+}
+
+fn promising_line(promise: Promise) -> String {
+    match promise {
+        Promise::Nothing => String::new(),
+        Promise::UntilReboot(boot) => format!("complete {boot}\n"),
+        Promise::Always => "complete always\n".to_owned(),
+    }
+}
+
 /// A data file. The first file of an append-only directory stands for all files there.
 #[derive(Clone, Debug)]
 pub(super) struct Known {
@@ -75,6 +98,8 @@ pub(super) struct Known {
     pub(super) fate: Fate,
     /// The append-only files that this snapshot has made outdated.
     pub(super) covers: Option<Stamp>,
+    /// The append-only files that were there when this snapshot was begun or loaded.
+    pub(super) follows: Option<Stamp>,
 }
 
 impl Known {
@@ -98,6 +123,8 @@ pub(super) struct Register {
     path: PathBuf,
     /// What an earlier process has stored.
     earlier: Option<String>,
+    /// The promise that is stored.
+    pub(super) promise: Promise,
 }
 
 impl Register {
@@ -107,7 +134,15 @@ impl Register {
         let _ = File::open(&path).and_then(|file| file.take(MAX_STORED_BYTES).read_to_string(&mut text));
         version::check_line(text.as_bytes())
             .map_err(|later| format!("Can't use {}: {later}", path.display()))?;
-        Ok(Self { files: Vec::new(), path, earlier: text.starts_with(&version::line()).then_some(text) })
+        Ok(Self { path, earlier: text.starts_with(&version::line()).then_some(text), ..Self::default() })
+    }
+
+    /// Takes over the promise of the earlier process, if that still holds.
+    pub(super) fn check_promise(&mut self, boot: u32, is_cut: bool) {
+        let is_stored =
+            |it: &Promise| self.earlier.as_ref().is_some_and(|text| text.contains(&promising_line(*it)));
+        let stored = [Promise::Always, Promise::UntilReboot(boot)].into_iter().find(is_stored);
+        self.promise = stored.filter(|it| it.holds(boot, is_cut)).unwrap_or_default();
     }
 
     /// Returns where a file comes from, or `None` if it was put there since an earlier process ran.
@@ -121,6 +156,16 @@ impl Register {
     /// Whether an earlier process has written this snapshot after all writes of these append-only files.
     pub(super) fn covers(&self, snapshot: Stamp, log: Stamp) -> bool {
         self.earlier.as_ref().is_some_and(|earlier| earlier.contains(&covering_line(snapshot, log)))
+    }
+
+    /// Whether an earlier process has begun or loaded this snapshot after the last write to these append-only files.
+    pub(super) fn follows(&self, snapshot: Stamp, log: Stamp) -> bool {
+        self.covers(snapshot, log)
+            || self.earlier.as_ref().is_some_and(|earlier| earlier.contains(&following_line(snapshot, log)))
+    }
+
+    pub(super) fn files_mut(&mut self) -> impl Iterator<Item = &mut Known> {
+        self.files.iter_mut()
     }
 
     /// Adds a file, or changes what is known of it.
@@ -139,9 +184,12 @@ impl Register {
 
     /// Writes the stored part, and returns its file. It is written in place, which works on a full disk.
     pub(super) fn store(&self) -> io::Result<File> {
-        let covering = self.files.iter().filter_map(|it| Some(covering_line(it.stamp, it.covers?)));
+        let covering = self.files.iter().filter_map(|it| match it.covers {
+            Some(log) => Some(covering_line(it.stamp, log)),
+            None => Some(following_line(it.stamp, it.follows?)),
+        });
         let lines: String = covering.chain(self.files.iter().map(|it| line(it.source, it.stamp))).collect();
-        let text = format!("{}\n{lines}", version::line());
+        let text = format!("{}\n{}{lines}", version::line(), promising_line(self.promise));
         disk::overwrite(&self.path, text.as_bytes())
     }
 }

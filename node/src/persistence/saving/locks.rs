@@ -15,7 +15,7 @@ fn in_use(path: &Path, directive: &str) -> String {
 }
 
 impl Control {
-    pub(super) fn snapshot_path(&self) -> PathBuf {
+    pub(in crate::persistence) fn snapshot_path(&self) -> PathBuf {
         self.config.text(key::DBFILENAME).into_owned().into()
     }
 

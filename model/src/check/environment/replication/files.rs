@@ -4,6 +4,7 @@ use super::{Data, Detail, Entry, File, Files, imports_of};
 use crate::check::environment::host::{Host, Keys, Process};
 use crate::check::scenario::DataFiles;
 use crate::migration::Notice;
+use crate::shard::durability::Fsync;
 use crate::shard::{FilePlace, Origin, file_report, journal};
 use crate::types::files::Progress;
 
@@ -15,6 +16,12 @@ pub(crate) trait Saving<K: Keys>: Host<K> {
             Detail::Histories(kind) => kind,
             Detail::Copies | Detail::Queues => DataFiles::None,
         }
+    }
+
+    /// Whether each write of a node is durable at once, by the rule of a server without `appendfsync`.
+    fn syncs_each_write(&self, s: &Self::State, node: usize) -> bool {
+        let directive = (!self.masters_sync(s)).then_some(Fsync::EverySecond);
+        Fsync::of(directive, self.data(s, node).master.is_none()) == Fsync::Always
     }
 
     fn change_files(&self, s: &mut Self::State, node: usize, change: impl FnOnce(&mut Files<K>)) {
@@ -71,7 +78,8 @@ pub(crate) trait Saving<K: Keys>: Host<K> {
             _ => {}
         }
         let file = File { keys, ..self.current_file(s, node, imports) };
-        let durable = if self.may_lose_power(s, node) { &files.durable } else { &file }.clone();
+        let lags = self.may_lose_power(s, node) && !self.syncs_each_write(s, node);
+        let durable = if lags { &files.durable } else { &file }.clone();
         self.change_files(s, node, |files| (files.written, files.durable) = (file, durable));
     }
 

@@ -82,6 +82,8 @@ pub(crate) struct Data<K: Keys> {
     pub(crate) announcement: Option<K::Report>,
     /// Whether it is down, and its time to wait for silent peers is over.
     pub(crate) is_late: bool,
+    /// Whether it is down, and [waits for its replicas](Lineage::awaits_replicas).
+    pub(crate) awaits_replicas: bool,
     /// How many ids it has made. The random part of the next one follows from this.
     pub(crate) ids: u32,
     /// The keys in its `dump.rdb.before-sync`.
@@ -160,6 +162,7 @@ impl<K: Keys> Data<K> {
             has_joined: false,
             announcement: None,
             is_late: false,
+            awaits_replicas: false,
             ids: 0,
             set_aside: K::Image::default(),
             files: None,

@@ -7,7 +7,8 @@ use super::sync::Syncing;
 use super::{Data, imports_of};
 use crate::check::environment::host::{Host, Keys, Process};
 use crate::check::scenario::DataFiles;
-use crate::shard::admission::{Admission, Objection};
+use crate::shard::admission::Admission;
+use crate::shard::durability::{Log, Promise};
 use crate::shard::{
     Answer, Contact, Event, Inquiry, InquiryEvent, Lineage, Origin, Outcome, Own, ReplicaData, Request, Seed,
     Service, journal,
@@ -52,6 +53,11 @@ pub(crate) trait Starting<K: Keys>: Syncing<K> {
         let old = self.data(s, node);
         let mut new = Data::new(Lineage::new(seed).with_mutation(self.config(s, node).mutation));
         if let Some(mut files) = old.files.clone().filter(|_| exit != Exit::Death) {
+            let is_listed = self.kind_of_files(s) == DataFiles::AppendOnly && !files.is_rewriting;
+            let is_behind = files.durable != files.written;
+            let log = Log { is_listed, written: u64::from(is_behind), ..Log::default() };
+            // A real boot number is not 0.
+            let promise = Promise::of(&log, self.syncs_each_write(s, node), files.boot + 1);
             if exit == Exit::PowerFailure {
                 (files.written, files.boot) = (files.durable.clone(), files.boot + 1);
             }
@@ -69,6 +75,9 @@ pub(crate) trait Starting<K: Keys>: Syncing<K> {
             for event in follows.into_iter().chain([Event::Loaded(files.written.place.clone())]) {
                 new.lineage.step(&mut new.stream, event);
             }
+            let has_all_writes = !old.awaits_replicas && promise.holds(files.boot + 1, false);
+            new.awaits_replicas =
+                self.config(s, node).rules.start_asks_peers && new.lineage.awaits_replicas(has_all_writes);
             new.files = Some(files);
         }
         self.change_data(s, node, |data| *data = new);
@@ -109,7 +118,9 @@ pub(crate) trait Starting<K: Keys>: Syncing<K> {
     /// Lets a node join with the keys that it has loaded. The host gives [`Data::imports`] to the core.
     fn join(&self, s: &mut Self::State, node: usize) {
         let has_keys = self.has_keys(s, node);
-        self.change_data(s, node, |data| (data.is_late, data.imports) = (false, Vec::new()));
+        self.change_data(s, node, |data| {
+            (data.is_late, data.awaits_replicas, data.imports) = (false, false, Vec::new())
+        });
         self.drive(s, node, Event::Named(signer(self.core(s, node).me())));
         self.drive_with_seed(s, node, |seed| Event::Joins { has_keys, seed });
         self.show_keys(s, node);
@@ -157,6 +168,9 @@ pub(crate) trait Starting<K: Keys>: Syncing<K> {
         let rules = &self.config(s, node).rules;
         let own = self.own(s, node, self.has_histories(s) && self.data(s, node).is_late);
         let mut inquiry = Inquiry::new(self.signed_table(s, node));
+        if self.has_histories(s) && self.data(s, node).awaits_replicas {
+            inquiry.step(rules, InquiryEvent::MayLackWrites);
+        }
         let round = |inquiry: &mut Inquiry, is_alone: bool| {
             let mut addresses = inquiry.step(rules, InquiryEvent::Round);
             while !addresses.is_empty() {
@@ -170,7 +184,7 @@ pub(crate) trait Starting<K: Keys>: Syncing<K> {
             inquiry.decide(rules, &own).admission
         };
         let mut admission = round(&mut inquiry, false);
-        if admission == Admission::Wait(Objection::NoWitness) {
+        if matches!(&admission, Admission::Wait(why) if why.awaits_start()) {
             // Masters that start answer each other, so they never all wait. Without histories they do not
             // answer, and only one with a backup waits.
             let is_called = !self.has_histories(s) && self.lost_by_backup(s, node).is_none();

@@ -71,6 +71,10 @@ impl Host<Labels> for World {
         self.may_strike(s, node, &[FaultKind::Power])
     }
 
+    fn masters_sync(&self, _: &Rest) -> bool {
+        self.scenario.streams.as_ref().is_some_and(|streams| streams.masters_sync)
+    }
+
     fn time(&self, s: &Rest) -> u64 {
         self.shards(s).clock.map_or(1, |latest| latest + 1)
     }
