@@ -191,10 +191,23 @@ fn has_copied(mut cluster: Cluster, replica: usize) -> io::Result<()> {
     let stats = cluster.nodes[0].ask("INFO stats")?.text().unwrap_or_default();
     assert!(stats.contains("sync_full:0"), "{stats}");
     checked(&cluster, usize::from(2 * MOVED))?;
+    crashes_without(&mut cluster, replica)?;
+    all_have(&cluster, "new")
+}
+
+/// Kills the first master and its replica, and starts only the master. If that has no append-only file, it
+/// serves when an operator has given the replica up.
+fn crashes_without(cluster: &mut Cluster, replica: usize) -> io::Result<()> {
+    let name = cluster.nodes[replica].id()?;
+    let appends =
+        cluster.nodes[0].ask("INFO persistence")?.text().is_some_and(|it| it.contains("aof_enabled:1"));
     cluster.nodes[replica].kill();
     cluster.nodes[0].restart()?;
-    cluster.wait("it serves clients", |c| Ok(c.nodes[0].info("cluster_state")? == "ok"))?;
-    all_have(&cluster, "new")
+    if !appends {
+        stays_out(cluster, "replica-down")?;
+        cluster.nodes[0].ask(&format!("CLUSTER FORGET {name}"))?;
+    }
+    cluster.wait("it serves clients", |c| Ok(c.nodes[0].info("cluster_state")? == "ok"))
 }
 
 /// Starts a cluster in which no replica may replace its master. Returns the replica of the first master.

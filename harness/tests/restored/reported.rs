@@ -140,8 +140,7 @@ fn a_shard_without_files_starts_empty_after_a_copy() -> io::Result<()> {
     logs(&cluster, 0, "I have copied the data of my replica")?;
     cluster.wait_settled()?;
     is_reported(&cluster)?;
-    cluster.nodes[replica].kill();
-    cluster.nodes[0].restart()?;
+    super::crashes_without(&mut cluster, replica)?;
     cluster.wait_settled()
 }
 

@@ -243,15 +243,22 @@ impl Saved {
 
     /// Decides for a node that could join, but whose files may lack acknowledged writes. A master waits until
     /// each replica has told how far its data goes, or is forgotten. A time limit would end in a loss.
-    pub(super) fn admission_after_crash(&self, rules: &Rules, heard: &[Witness<'_>]) -> Admission {
+    /// The nodes at the addresses in `apart` have told only that they do not follow it.
+    pub(super) fn admission_after_crash(
+        &self,
+        rules: &Rules,
+        heard: &[Witness<'_>],
+        apart: &[Address],
+    ) -> Admission {
         if !rules.start_asks_peers || !self.stays_master(heard) {
             return Admission::Join;
         }
         // Peers know better than the file who follows this node now.
         let views = heard.iter().map(|witness| witness.view).chain(heard.is_empty().then_some(self));
         let mut known = views.filter(|view| view.is_master(&self.me)).flat_map(|view| &view.nodes);
+        let has_told = |n: &SavedNode| heard.iter().any(|w| w.view.me == n.id) || apart.contains(&n.address);
         known
-            .find(|n| n.master == Some(self.me) && heard.iter().all(|w| w.view.me != n.id))
+            .find(|n| n.master == Some(self.me) && !has_told(n))
             .map_or(Admission::Join, |replica| Admission::Wait(Objection::ReplicaDown(replica.id)))
     }
 

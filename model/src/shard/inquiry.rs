@@ -175,6 +175,9 @@ pub struct Inquiry {
     /// Whether the loaded files may lack acknowledged writes, and no operator has accepted that.
     #[cfg_attr(feature = "serde", serde(default))]
     may_lack_writes: bool,
+    /// The peers of this round that refuse the questions, and whose bus tells that they do not follow this node.
+    #[cfg_attr(feature = "serde", serde(default))]
+    apart: Vec<Address>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -188,8 +191,19 @@ struct Peer {
 impl Inquiry {
     /// Returns the state of a node with this nodes.conf that has asked no peer yet.
     pub fn new(saved: Saved) -> Self {
-        let (peers, earlier, asked, has_company, lacks_journal, may_lack_writes) = Default::default();
-        Self { saved, peers, earlier, asked, waves: 0, has_company, turn: 0, lacks_journal, may_lack_writes }
+        let (peers, earlier, asked, has_company, lacks_journal, may_lack_writes, apart) = Default::default();
+        Self {
+            saved,
+            peers,
+            earlier,
+            asked,
+            waves: 0,
+            has_company,
+            turn: 0,
+            lacks_journal,
+            may_lack_writes,
+            apart,
+        }
     }
 
     /// The name of this node.
@@ -202,6 +216,7 @@ impl Inquiry {
     pub fn step(&mut self, rules: &Rules, event: InquiryEvent) -> Vec<Address> {
         match event {
             InquiryEvent::Round => {
+                self.apart.clear();
                 self.earlier = self.peers.drain(..).filter(|peer| peer.gap().is_none()).collect();
                 let me = self.saved.nodes.iter().filter(|node| node.id == self.saved.me);
                 self.asked = me.map(|me| (me.address.ip.clone(), me.address.port)).into_set();
@@ -245,7 +260,7 @@ impl Inquiry {
     /// data of its replica.
     fn note(&mut self, address: Address, contact: Contact) {
         let earlier = self.earlier.extract_if(.., |old| old.address == address).next();
-        let peer = |answer, is_out_of_reach| Peer { address, answer, is_out_of_reach };
+        let peer = |answer, is_out_of_reach| Peer { address: address.clone(), answer, is_out_of_reach };
         self.peers.extend(match contact {
             Contact::Answered(answer) => Some(peer(*answer, false)),
             Contact::Silent => earlier.or(Some(peer(Answer::default(), false))),
@@ -258,6 +273,9 @@ impl Inquiry {
                     Bus::Closed => false,
                     Bus::Silent | Bus::Unknown => true,
                 };
+                if !may_follow && bus != Bus::Closed {
+                    self.apart.push(address.clone());
+                }
                 may_follow.then(|| peer(Answer { refusal: Some(text), ..Answer::default() }, false))
             }
             Contact::Down => None,
@@ -277,7 +295,9 @@ impl Inquiry {
         };
         let admission = match self.saved.admission(rules, start, &heard, &busy) {
             Admission::Join if self.lacks_journal => self.saved.admission_without_journal(rules, &heard),
-            Admission::Join if self.may_lack_writes => self.saved.admission_after_crash(rules, &heard),
+            Admission::Join if self.may_lack_writes => {
+                self.saved.admission_after_crash(rules, &heard, &self.apart)
+            }
             admission => admission,
         };
         let is_awaited = |(Busy::Loading(at) | Busy::Silent(at)): &Busy| {
