@@ -2,6 +2,7 @@
 //! a client never stops. No command has an option that waives a check or changes a method.
 
 mod application;
+mod restarts;
 
 use std::io;
 use std::net::Ipv4Addr;
@@ -18,8 +19,6 @@ use crate::support::{redis_8, slotproof, tool, valkey};
 
 const SMALL: DataSet = DataSet(3000);
 const LARGE: DataSet = DataSet(1_000_000);
-/// Each server has these save points by default. The laboratory starts its nodes without any.
-const SAVE_POINTS: &str = "3600 1 300 100 60 10000";
 const COMMAND_LIMIT: Duration = Duration::from_secs(3600);
 
 /// Runs a line of the tool, which must succeed.
@@ -47,11 +46,8 @@ struct Site {
 impl Site {
     /// Creates three shards. Each host has a master and a replica.
     fn create(program: &Program, options: &[&str]) -> io::Result<Self> {
-        let options = [&["--save", SAVE_POINTS], options].concat();
-        let mut site = Self { cluster: Cluster::new(&options, false)?, program: program.clone() };
+        let mut site = Self { cluster: Cluster::with_default_files(options)?, program: program.clone() };
         let nodes = (0..6).map(|at| site.start_node(at % 3)).collect::<io::Result<Vec<_>>>()?;
-        let saves = site.cluster.nodes[0].ask("CONFIG GET save")?;
-        assert_eq!(saves, Value::Array(["save", SAVE_POINTS].map(|it| Value::Bulk(it.into())).into()));
         change(&format!("create {} --replicas 1", nodes.join(" ")))?;
         Ok(site)
     }

@@ -55,7 +55,7 @@ class Node:
 
 @contextmanager
 def started(server: Server, *options: str, core: int | None = None) -> Iterator[Node]:
-    """Starts a server without save points, and kills it at the end."""
+    """Starts a server without data files, and kills it at the end."""
     with ExitStack() as stack:
         with socket.create_server(("127.0.0.1", 0)) as one, socket.create_server(("127.0.0.1", 0)) as other:
             port, bus_port = one.getsockname()[1], other.getsockname()[1]
@@ -63,7 +63,7 @@ def started(server: Server, *options: str, core: int | None = None) -> Iterator[
             *([] if core is None else ["taskset", "-c", str(core)]),
             *server.command,
             *["--bind", "127.0.0.1", "--port", str(port), "--cluster-port", str(bus_port)],
-            *["--save", "", "--repl-diskless-sync-delay", "0", *options],
+            *["--save", "", "--appendonly", "no", "--repl-diskless-sync-delay", "0", *options],
         ]
         child = subprocess.Popen(command, cwd=stack.enter_context(folder()), stdout=subprocess.DEVNULL)
         stack.callback(child.wait)

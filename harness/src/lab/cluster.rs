@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{Resource, getrlimit};
 
 use crate::admin::resp::{Connection, Value, info_field};
-use crate::lab::launcher::{NotReady, on_port};
+use crate::lab::launcher::{NO_FILES, NotReady};
 use crate::lab::ports::{BUS_OFFSET, ReservedPort};
 use crate::lab::watchdog::{Leash, Watchdog};
 
@@ -39,6 +39,8 @@ pub struct Node {
     pub port: u16,
     /// Its directory, which contains nodes.conf, the logs and the traces.
     pub dir: PathBuf,
+    /// The options that replace the program's defaults for data files.
+    files: &'static [&'static str],
     extra: Vec<String>,
     leash: Leash,
     process: Option<Process>,
@@ -61,6 +63,7 @@ pub struct Cluster {
     /// The ports of all nodes that were added. Their peers look for them there, also after their end.
     ports: Vec<ReservedPort>,
     dir: tempfile::TempDir,
+    files: &'static [&'static str],
     options: Vec<String>,
     traced: bool,
 }
@@ -75,9 +78,15 @@ impl Cluster {
             watchdog: Watchdog::start(Some(dir.path()))?,
             ports: Vec::new(),
             dir,
+            files: NO_FILES,
             options: options.iter().map(ToString::to_string).collect(),
             traced,
         })
+    }
+
+    /// Like [`Self::new`], but each node writes the data files that its program writes by default.
+    pub fn with_default_files(options: &[&str]) -> io::Result<Self> {
+        Ok(Self { files: &[], ..Self::new(options, false)? })
     }
 
     /// Starts `n` nodes of one program, which do not know each other yet.
@@ -133,6 +142,7 @@ impl Cluster {
             host: Ipv4Addr::LOCALHOST,
             port,
             dir,
+            files: self.files,
             extra,
             leash,
             process: None,
@@ -281,7 +291,7 @@ impl Node {
         self.lives += 1;
         self.started = Instant::now();
         let log = File::create(self.dir.join(format!("log-{}", self.lives)))?;
-        let program = match &self.program {
+        let mut command = match &self.program {
             Program::Slotproof(path, leading) => {
                 let mut c = Command::new(path);
                 c.args(leading);
@@ -290,9 +300,9 @@ impl Node {
             Program::Redis => Command::new("redis-server"),
             Program::Compatible(path) => Command::new(path),
         };
-        // Keys survive a restart only if the extra options ask for it.
-        let mut command = on_port(program, self.port);
-        command.args([
+        command.args(self.files).args([
+            "--port",
+            &self.port.to_string(),
             "--bind",
             &self.host.to_string(),
             "--cluster-enabled",

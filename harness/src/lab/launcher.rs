@@ -66,9 +66,5 @@ impl Drop for Process {
     }
 }
 
-/// Adds the options with which every server starts: it listens on `port`, and writes no data files.
-/// Later options replace these.
-pub(crate) fn on_port(mut command: Command, port: u16) -> Command {
-    command.args(["--port", &port.to_string(), "--save", "", "--appendonly", "no"]);
-    command
-}
+/// With these options a server writes no data files, unless later options ask for them.
+pub(crate) const NO_FILES: &[&str] = &["--save", "", "--appendonly", "no"];

@@ -1,4 +1,4 @@
-//! Tests `slotproof cluster reshard` on nodes that save snapshots, as they do by default.
+//! Tests `slotproof cluster reshard` on nodes that have only snapshots, with the default save points.
 
 use std::io;
 

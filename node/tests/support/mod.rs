@@ -22,7 +22,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Resource, Signal, WaitOptions, kill_process, waitpid};
 use tempfile::TempDir;
 
-use launcher::{NotReady, PATIENCE, Process, on_port};
+use launcher::{NO_FILES, NotReady, PATIENCE, Process};
 use ports::ReservedPort;
 
 /// A server that is stopped when the test ends.
@@ -76,6 +76,12 @@ pub fn with_files(files: u32) -> Command {
     let mut command = Command::new("sh");
     command.args(["-c", &format!("ulimit -n {files}; exec \"$0\" \"$@\"")]);
     command.arg(env!("CARGO_BIN_EXE_slotproof-node"));
+    command
+}
+
+/// Adds the options with which every server starts. Later options replace these.
+fn on_port(mut command: Command, port: u16) -> Command {
+    command.args(["--port", &port.to_string()]).args(NO_FILES);
     command
 }
 
