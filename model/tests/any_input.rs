@@ -200,7 +200,7 @@ fn epoch_does_not_go_back(before: &NodeState, after: &NodeState, input: &Input) 
 #[cfg(feature = "serde")]
 fn written_and_read(state: &mut NodeState, input: &Input, out: &Effects) {
     fn again<T: serde::Serialize + serde::de::DeserializeOwned>(value: &T) -> T {
-        let bytes = postcard::to_stdvec(value).expect("written");
+        let bytes = postcard::to_vec(value).expect("written");
         postcard::from_bytes(&bytes).expect("read")
     }
     assert_eq!(again(input), *input);

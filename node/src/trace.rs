@@ -13,6 +13,7 @@ mod job;
 mod shard;
 mod tracer;
 
+use std::convert::Infallible;
 use std::fs::File;
 use std::io::{self, BufWriter, Read, Write};
 use std::time::Instant;
@@ -23,6 +24,14 @@ use slotproof_model::{Config, Effect, Input, NodeId, NodeState, Slot, wire};
 pub use job::JobEvent;
 pub use shard::{Entry, ShardEvent};
 pub(crate) use tracer::Tracer;
+
+type DecodeError = postcard::DeserializerError<postcard::UnexpectedEnd, Infallible>;
+/// A value that was read from the bytes of a record.
+type Decoded<T> = Result<T, DecodeError>;
+
+fn malformed(why: impl std::fmt::Display) -> DecodeError {
+    serde::de::Error::custom(why)
+}
 
 /// The version of the format. It rises when the layout of a record changes, and when a step of the
 /// protocol changes. So a reader knows whether the steps of a trace are those of its own model.
@@ -236,7 +245,7 @@ impl TraceWriter {
         effects: &Vec<Effect>,
         digest: u64,
     ) -> io::Result<()> {
-        let effects = postcard::to_stdvec(effects).map_err(io::Error::other)?;
+        let effects = postcard::to_vec(effects).map_err(io::Error::other)?;
         self.write(Event::Step { input, answers, unsaved, effects, digest })
     }
 
@@ -246,7 +255,7 @@ impl TraceWriter {
     }
 
     fn frame(&mut self, value: &impl Serialize) -> io::Result<()> {
-        let bytes = postcard::to_stdvec(value).map_err(io::Error::other)?;
+        let bytes = postcard::to_vec(value).map_err(io::Error::other)?;
         if bytes.len() > MAX_RECORD {
             return Err(io::Error::other(format!("a record has more than {MAX_RECORD} bytes")));
         }
@@ -340,7 +349,7 @@ impl<R: Read> TraceReader<R> {
         Some(entry)
     }
 
-    fn decode(&self, bytes: &[u8]) -> postcard::Result<Entry> {
+    fn decode(&self, bytes: &[u8]) -> Decoded<Entry> {
         match (self.version, postcard::take_from_bytes(bytes)?) {
             (3, _) => format_3::record(bytes).map(Entry::Bus),
             (15 | 16, _) => format_16::record(bytes).map(Entry::Bus),

@@ -40,8 +40,11 @@ const ARGUMENTS: &str = "SLOTPROOF_TEST_OWN_RULE";
 #[test]
 fn a_rule_keeps_its_memory_and_exchanges_messages_on_the_bus() {
     if let Ok(arguments) = std::env::var(ARGUMENTS) {
-        slotproof_node::run_with_rule(&arguments.split(' ').map(String::from).collect::<Vec<_>>(), Counts);
-        return;
+        let arguments = Vec::from_iter(arguments.split(' ').map(String::from));
+        return assert_eq!(
+            slotproof_node::run_with_rule(&arguments, Counts),
+            std::process::ExitCode::SUCCESS
+        );
     }
     let (port, bus) = (free_port(), free_port());
     let mut command = Command::new(std::env::current_exe().expect("the test program"));

@@ -59,7 +59,7 @@ fn violations(outcome: Outcome, target_begins_us: u64) -> Vec<String> {
         let input = JobInput::Called { from: id(1), call: Call::Decided { job, outcome } };
         let (keys, mut out) = (Keys::default(), Effects::new());
         state.job_step(&config, input.clone(), &keys, &mut out);
-        let (effects, digest) = (postcard::to_stdvec(&out.0).unwrap(), state.digest());
+        let (effects, digest) = (postcard::to_vec(&out.0).unwrap(), state.digest());
         trace.write(Event::Received { link: 1, from: id(1), frame: 0 }).unwrap();
         trace.job(&JobEvent::Step { input, answers: keys.0.take(), unsaved: None, effects, digest }).unwrap();
         carry_out(&mut trace, &out, true, false);

@@ -19,7 +19,7 @@ fn replay(change: impl Fn(&mut Vec<JobEvent>)) -> Result<u64, Box<Difference>> {
     let input = JobInput::Opened(Message::Establish { job, source: NodeId::from_seed(2), slots });
     let mut out = Effects::new();
     state.job_step(&config, input.clone(), &NoKeys, &mut out);
-    let (effects, digest) = (postcard::to_stdvec(&out.0).unwrap(), state.digest());
+    let (effects, digest) = (postcard::to_vec(&out.0).unwrap(), state.digest());
     let step = JobEvent::Step { input, answers: Vec::new(), unsaved: None, effects, digest };
     let mut events = vec![step, JobEvent::Effects(state.take_job_effects())];
     change(&mut events);

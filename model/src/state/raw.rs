@@ -169,10 +169,10 @@ mod tests {
     }
 
     fn bytes(state: &NodeState) -> Vec<u8> {
-        postcard::to_stdvec(state).expect("a state can be written")
+        postcard::to_vec(state).expect("a state can be written")
     }
 
-    fn read(bytes: &[u8]) -> Result<NodeState, postcard::Error> {
+    fn read(bytes: &[u8]) -> Result<NodeState, impl core::error::Error + use<>> {
         postcard::from_bytes(bytes)
     }
 

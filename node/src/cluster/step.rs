@@ -112,7 +112,7 @@ impl Cluster {
             self.traced(|t| match step {
                 Step::Bus(input) => t.step(input, answers, unsaved, &out.0, digest),
                 Step::Job(input) => {
-                    let effects = postcard::to_stdvec(&out.0).map_err(std::io::Error::other)?;
+                    let effects = postcard::to_vec(&out.0).map_err(std::io::Error::other)?;
                     t.job(&JobEvent::Step { input, answers, unsaved, effects, digest })
                 }
             });

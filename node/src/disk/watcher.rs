@@ -42,7 +42,7 @@ pub(super) fn watched<T>(
 fn ask(describe: &dyn Fn() -> Operation) -> Option<(UnixStream, u8)> {
     let mut test = UnixStream::connect(SOCKET.as_ref()?).ok()?;
     let (process, dir) = (std::process::id(), std::env::current_dir().ok()?);
-    let request = postcard::to_stdvec(&Request { process, dir, operation: describe() }).ok()?;
+    let request = postcard::to_vec(&Request { process, dir, operation: describe() }).ok()?;
     test.write_all(&[&(request.len() as u64).to_le_bytes()[..], &request].concat()).ok()?;
     let mut answer = [0];
     test.read_exact(&mut answer).ok()?;

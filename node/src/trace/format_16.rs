@@ -3,7 +3,7 @@
 
 use slotproof_model::{NodeState, Rules};
 
-use super::{Beginning, Event, Record};
+use super::{Beginning, Decoded, Event, Record, malformed};
 
 /// The names of the values, in their order.
 const SWITCHES: &str = "\
@@ -24,7 +24,7 @@ const SWITCHES: &str = "\
 const CONFIG_EVENT: u32 = 9;
 
 /// Reads the first record.
-pub(super) fn beginning(bytes: &[u8]) -> postcard::Result<Beginning> {
+pub(super) fn beginning(bytes: &[u8]) -> Decoded<Beginning> {
     let ((version, wall_us, node_timeout_ms), config) = postcard::take_from_bytes(bytes)?;
     let rest = with_names(config)?;
     let (config, state) = postcard::take_from_bytes(&rest)?;
@@ -33,7 +33,7 @@ pub(super) fn beginning(bytes: &[u8]) -> postcard::Result<Beginning> {
 }
 
 /// Reads any later record.
-pub(super) fn record(bytes: &[u8]) -> postcard::Result<Record> {
+pub(super) fn record(bytes: &[u8]) -> Decoded<Record> {
     match postcard::take_from_bytes::<(u64, u32)>(bytes)? {
         ((at_us, CONFIG_EVENT), config) => {
             Ok(Record { at_us, what: Event::Config(postcard::from_bytes(&with_names(config)?)?) })
@@ -43,12 +43,12 @@ pub(super) fn record(bytes: &[u8]) -> postcard::Result<Record> {
 }
 
 /// Rewrites the rules at the start of a configuration in the current layout. Later bytes stay.
-fn with_names(config: &[u8]) -> postcard::Result<Vec<u8>> {
+fn with_names(config: &[u8]) -> Decoded<Vec<u8>> {
     let (mut rules, mut rest) = (Rules::redis_7_0(), config);
     for name in SWITCHES.split(' ') {
         let on;
         (on, rest) = postcard::take_from_bytes(rest)?;
-        Rules::switch(name).ok_or(postcard::Error::SerdeDeCustom)?.set(&mut rules, on);
+        Rules::switch(name).ok_or_else(|| malformed(name))?.set(&mut rules, on);
     }
-    Ok([&postcard::to_stdvec(&rules)?, rest].concat())
+    Ok([&postcard::to_vec(&rules).map_err(malformed)?, rest].concat())
 }

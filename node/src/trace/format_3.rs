@@ -13,17 +13,17 @@ use slotproof_model::{
     Reply, SetSlot, Slot, SlotList, SlotSet, Stamp, Timer, To, Todo,
 };
 
-use super::Answer;
+use super::{Answer, Decoded, malformed};
 
 /// Reads the first record.
-pub(super) fn beginning(bytes: &[u8]) -> postcard::Result<super::Beginning> {
+pub(super) fn beginning(bytes: &[u8]) -> Decoded<super::Beginning> {
     let (version, wall_us, node_timeout_ms, config, state): (u32, u64, u64, Config, State) =
         postcard::from_bytes(bytes)?;
     Ok(super::Beginning { version, wall_us, node_timeout_ms, config: config.into(), state: state.checked()? })
 }
 
 /// Reads any later record.
-pub(super) fn record(bytes: &[u8]) -> postcard::Result<super::Record> {
+pub(super) fn record(bytes: &[u8]) -> Decoded<super::Record> {
     let (at_us, event): (u64, Event) = postcard::from_bytes(bytes)?;
     Ok(super::Record { at_us, what: event.converted()? })
 }
@@ -140,7 +140,7 @@ struct State {
 impl State {
     /// Writes the state in the layout of format 15 and reads it back. Only this reader can make a
     /// `NodeState` of its parts, and it checks them.
-    fn checked(self) -> postcard::Result<model::NodeState> {
+    fn checked(self) -> Decoded<model::NodeState> {
         let former_owners = BTreeMap::<Slot, NodeId>::new();
         let (voted_about, voted_for) = (BTreeSet::<NodeId>::new(), None::<NodeId>);
         let (outdated, master_reports) = (false, false);
@@ -150,7 +150,7 @@ impl State {
             (Election::default(), voted_about, voted_for, outdated, master_reports, false_offsets),
             (ManualFailover::None, orphan, self.phase),
         );
-        let bytes = postcard::to_stdvec(&format_15)?;
+        let bytes = postcard::to_vec(&format_15).map_err(malformed)?;
         model::NodeState::deserialize_format::<_, 15>(&mut postcard::Deserializer::from_bytes(&bytes))
     }
 }
@@ -173,13 +173,13 @@ enum Event {
 }
 
 impl Event {
-    fn converted(self) -> postcard::Result<super::Event> {
+    fn converted(self) -> Decoded<super::Event> {
         use super::Event as New;
         Ok(match self {
             Self::Step { input, answers, effects, digest } => {
                 let effects: Vec<Effect> = postcard::from_bytes(&effects)?;
                 let effects: Vec<model::Effect> = effects.into_iter().map(Into::into).collect();
-                let effects = postcard::to_stdvec(&effects)?;
+                let effects = postcard::to_vec(&effects).map_err(malformed)?;
                 New::Step { input: input.into(), answers, unsaved: None, effects, digest }
             }
             Self::Sent { link, frame, stamps } => New::Sent { link, frame, stamps },

@@ -430,10 +430,9 @@ impl Replay {
             let told = format!("{:?}", &answers[asked.at..]);
             return Err(self.difference("the model asks the keyspace less", None, Some(told)));
         }
-        let mut mine = std::mem::take(&mut self.encoded);
-        mine.clear();
-        self.encoded =
-            postcard::to_extend(&out.0, mine).map_err(|e| self.difference(e.to_string(), None, None))?;
+        self.encoded.clear();
+        postcard::to_extend(&out.0, &mut self.encoded)
+            .map_err(|e| self.difference(e.to_string(), None, None))?;
         if self.encoded != effects {
             return Err(self.other_effects(&out, effects, cause));
         }

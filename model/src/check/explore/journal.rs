@@ -226,8 +226,8 @@ impl Journal {
     pub(super) fn write_manifest(&self) -> io::Result<()> {
         let sync_names = || self.handle.as_ref().map_or(Ok(()), File::sync_all);
         let replace = || {
-            let start = [FIRST_LINE, &build()?].concat();
-            let mut bytes = postcard::to_extend(&self.manifest, start).map_err(io::Error::other)?;
+            let mut bytes = [FIRST_LINE, &build()?].concat();
+            postcard::to_extend(&self.manifest, &mut bytes).map_err(io::Error::other)?;
             bytes.extend(crc32fast::hash(&bytes).to_le_bytes());
             let mut next = File::create(self.folder.join(NEXT_MANIFEST))?;
             next.write_all(&bytes)?;
@@ -243,7 +243,8 @@ impl Journal {
 impl Draft<'_> {
     pub(super) fn append(&mut self, record: &impl Serialize) -> io::Result<()> {
         let folder = &self.journal.folder;
-        let mut bytes = postcard::to_extend(record, vec![0; 8]).map_err(|e| unwritable(folder, &e))?;
+        let mut bytes = vec![0; 8];
+        postcard::to_extend(record, &mut bytes).map_err(|e| unwritable(folder, &e))?;
         let len = bytes.len() as u64;
         bytes[..8].copy_from_slice(&(len - 8).to_le_bytes());
         let mut sum = Hasher::new_with_initial(self.commit.checksum);

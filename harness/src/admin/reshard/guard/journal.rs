@@ -80,10 +80,11 @@ impl Journal {
     pub(super) fn save(&mut self, directory: &Path) -> io::Result<()> {
         std::fs::create_dir_all(directory)?;
         let mut file = tempfile::NamedTempFile::new_in(directory)?;
-        let bytes = match self.database {
-            0 => postcard::to_extend(self, MAGIC.to_vec()),
-            database => postcard::to_extend(&(database, &*self), MAGIC_WITH_DATABASE.to_vec()),
+        let (magic, bytes) = match self.database {
+            0 => (MAGIC, postcard::to_vec(self)),
+            database => (MAGIC_WITH_DATABASE, postcard::to_vec(&(database, &*self))),
         };
+        file.write_all(magic)?;
         file.write_all(&bytes.map_err(io::Error::other)?)?;
         file.as_file().sync_all()?;
         let name = format!("slot-{}-{}-{}.{EXTENSION}", self.slot, now_ms(), std::process::id());

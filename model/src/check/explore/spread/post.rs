@@ -80,7 +80,7 @@ impl<'a> Post<'a> {
 }
 
 fn to_bytes(value: &impl Serialize) -> io::Result<Vec<u8>> {
-    postcard::to_stdvec(value).map_err(io::Error::other)
+    postcard::to_vec(value).map_err(io::Error::other)
 }
 
 fn from_bytes<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {

@@ -102,7 +102,7 @@ impl World {
     fn content_bytes(&self, kind: Kind, number: u32, new: Renumber<'_>) -> Vec<u8> {
         let mut content = self.content(kind, number);
         self.renumber_content(&mut content, new);
-        postcard::to_stdvec(&content).expect("each content can be written")
+        postcard::to_vec(&content).expect("each content can be written")
     }
 
     /// Returns the reader's number of a content, and appends the content if the reader lacks it.
@@ -254,7 +254,7 @@ impl Travels for World {
     }
 
     fn write_notes(&self) -> Vec<u8> {
-        postcard::to_stdvec(&self.notes()).expect("notes can be written")
+        postcard::to_vec(&self.notes()).expect("notes can be written")
     }
 
     fn read_notes(&self, notes: &[u8]) -> io::Result<()> {

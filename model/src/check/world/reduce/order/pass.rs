@@ -160,7 +160,7 @@ impl Diversion<World> for Pass<'_> {
         let more = [lists.changes.len(), lists.assumptions.len(), lists.broadcasts.len()];
         lens.iter_mut().zip(more).for_each(|(len, more)| *len += more);
         self.world.write_value(written, out, |new| {
-            postcard::to_stdvec(&lists.renumbered(new)).expect("numbers can be written")
+            postcard::to_vec(&lists.renumbered(new)).expect("numbers can be written")
         });
     }
 
