@@ -206,7 +206,7 @@ fn bench_measures_a_linearizable_shard_beside_wait() -> io::Result<()> {
     let report: Value = serde_json::from_str(&out.success()?.stdout)?;
     let rows = report["rows"].as_array().expect("rows");
     let count = |command: &str| rows.iter().filter(|row| row["command"] == command).count();
-    assert_eq!((count("SET"), count("GET")), (8, 4), "{report}");
+    assert_eq!((count("SET"), count("GET")), (9, 5), "{report}");
     assert!(rows.iter().all(|row| row["p99_ms"].as_f64() > Some(0.0)), "{report}");
     Ok(())
 }

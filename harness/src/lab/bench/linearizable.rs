@@ -21,6 +21,7 @@ const LONGEST: Duration = Duration::from_secs(5);
 /// What a write waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Mode {
+    Default,
     Linearizable,
     LinearizableWithFsync,
     Plain,
@@ -31,6 +32,7 @@ enum Mode {
 impl Mode {
     fn title(self) -> &'static str {
         match self {
+            Self::Default => "default settings",
             Self::Linearizable => "linearizable",
             Self::LinearizableWithFsync => "linearizable, appendfsync always",
             Self::Plain => "plain",
@@ -90,14 +92,14 @@ pub fn compare(
     (rounds, requests): (u32, u64),
     mut told: impl FnMut(&str),
 ) -> io::Result<Report> {
-    use Mode::{Linearizable, LinearizableWithFsync, Plain, Wait, WaitAof};
+    use Mode::{Default, Linearizable, LinearizableWithFsync, Plain, Wait, WaitAof};
     type Measure<'a> = Box<dyn Fn() -> io::Result<Figures> + 'a>;
     let mut shards: Vec<(String, &'static str, Measure<'_>)> = Vec::new();
     for (at, it) in contestants.iter().enumerate() {
-        let modes = [Linearizable, LinearizableWithFsync, Plain, Wait, WaitAof];
+        let modes = [Default, Linearizable, LinearizableWithFsync, Plain, Wait, WaitAof];
         // Redis 7.0 has no WAITAOF.
         let end = modes.len() - usize::from(it.version.starts_with("7.0."));
-        for mode in modes[if at == 0 { 0 } else { 2 }..end].iter().copied() {
+        for mode in modes[if at == 0 { 0 } else { 3 }..end].iter().copied() {
             let server = format!("{} {}", it.name, it.version);
             shards.push((server, mode.title(), Box::new(move || of_shard(&it.program, mode, requests))));
         }
@@ -138,8 +140,11 @@ pub fn compare(
 /// The third node only votes.
 fn of_shard(program: &Program, mode: Mode, requests: u64) -> io::Result<Figures> {
     let is_linearizable = matches!(mode, Mode::Linearizable | Mode::LinearizableWithFsync);
-    let fsync =
-        if matches!(mode, Mode::LinearizableWithFsync | Mode::WaitAof) { "always" } else { "everysec" };
+    let fsync = match mode {
+        Mode::Default => "auto",
+        Mode::LinearizableWithFsync | Mode::WaitAof => "always",
+        _ => "everysec",
+    };
     let mut options = vec!["--appendonly", "yes", "--appendfsync", fsync, "--repl-diskless-sync-delay", "0"];
     options.extend(["--cluster-linearizable", "yes"].iter().filter(|_| is_linearizable));
     let cluster = Cluster::start(3, program, &options, false)?;
