@@ -63,6 +63,7 @@ mod slot_moves;
 mod standstill;
 mod streams;
 mod support;
+mod system_calls;
 mod todays_files;
 mod tracking;
 mod types_against_redis;

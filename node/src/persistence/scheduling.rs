@@ -109,6 +109,9 @@ impl Drop for ShortSlices {
 
 /// Sets the time slice of this thread, where 0 is the default, unless an operator has chosen a scheduling policy.
 /// A failure changes nothing.
+///
+/// A filter of system calls may kill the process for this request, as that of Debian's unit for redis-server
+/// does. No call shows what a filter allows, so a thread that has one asks for nothing.
 #[cfg(target_os = "linux")]
 #[allow(unsafe_code)]
 fn ask_for(slice_ns: u64, nicer: i32) {
@@ -125,6 +128,9 @@ fn ask_for(slice_ns: u64, nicer: i32) {
         deadline: u64,
         period: u64,
     }
+    if is_filtered() {
+        return;
+    }
     let (mut own, size) = (Attributes::default(), size_of::<Attributes>() as u32);
     // SAFETY: both calls use only this many bytes at the address, and concern only this thread.
     unsafe {
@@ -133,6 +139,14 @@ fn ask_for(slice_ns: u64, nicer: i32) {
             libc::syscall(libc::SYS_sched_setattr, 0, &raw const own, 0);
         }
     }
+}
+
+/// Whether this thread may have a filter of system calls.
+#[cfg(target_os = "linux")]
+#[allow(unsafe_code)]
+fn is_filtered() -> bool {
+    // SAFETY: this request has no arguments, and only returns a number.
+    unsafe { libc::prctl(libc::PR_GET_SECCOMP) != 0 }
 }
 
 #[cfg(not(target_os = "linux"))]
@@ -173,7 +187,7 @@ mod tests {
             };
             std::thread::spawn(work).join().unwrap()
         };
-        assert_eq!(in_thread(Yielding::as_helper), (own + NICER).min(19));
+        assert_eq!(in_thread(Yielding::as_helper), if is_filtered() { own } else { (own + NICER).min(19) });
         assert_eq!(in_thread(Yielding::new), own, "a replica serves clients after its load");
         assert_eq!(niceness(), own);
     }
