@@ -160,6 +160,7 @@ async fn run_server(
     }
     shared.borrow_mut().control.lock_files_at_start().map_err(StartError)?;
     shared.borrow().control.remove_leftovers();
+    shared.borrow().control.make_old_files_private();
     let pidfile = write_pidfile(&shared.borrow().control.config, &log);
     if let Some(inquiry) = &mut inquiry {
         inquiry.ask(&shared).await;

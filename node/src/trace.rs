@@ -202,8 +202,11 @@ impl TraceWriter {
         state: &NodeState,
     ) -> io::Result<Self> {
         let begun = Instant::now();
-        #[allow(clippy::disallowed_methods, reason = "no start reads a trace")]
-        let file = BufWriter::with_capacity(64 << 10, File::create(path)?);
+        let file = crate::disk::open_private(
+            path.as_ref(),
+            File::options().write(true).create(true).truncate(true),
+        )?;
+        let file = BufWriter::with_capacity(64 << 10, file);
         let mut writer = Self { file, begun };
         let beginning = Beginning {
             version: VERSION,

@@ -21,6 +21,7 @@ mod default_files;
 mod dialling;
 mod early_messages;
 mod exhaustion;
+mod file_modes;
 mod full_disk;
 mod geo;
 mod grammar_against_redis;

@@ -66,7 +66,8 @@ fn snapshots_rewrites_and_full_syncs_make_no_forbidden_call() {
     let (mut client, mut at_replica) = (master.client(), replica.client());
     let fill = "for i=1,5000 do redis.call('set','k'..i,i) end";
     client.run_args(&["EVAL", fill, "0"].map(str::as_bytes));
-    for (request, busy) in [("BGSAVE", "rdb_bgsave_in_progress"), ("BGREWRITEAOF", "aof_rewrite_in_progress")] {
+    for (request, busy) in [("BGSAVE", "rdb_bgsave_in_progress"), ("BGREWRITEAOF", "aof_rewrite_in_progress")]
+    {
         assert!(client.run(request).starts_with("+Background"));
         wait_for(request, || field(&mut client, "INFO persistence", busy) == "0");
     }

@@ -1,12 +1,12 @@
 //! An open file that may be changed.
 
-use std::fs::{self, Metadata, OpenOptions, Permissions, TryLockError};
+use std::fs::{self, Metadata, OpenOptions, TryLockError};
 use std::io::{self, Read, Seek, Write};
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
 use std::time::SystemTime;
 
-use super::{Operation, count_sync, watched};
+use super::{Operation, count_sync, open_private, watched};
 
 /// Wraps [`fs::File`], and has its methods. It never gives the descriptor away.
 #[derive(Debug)]
@@ -24,7 +24,7 @@ impl File {
 
     /// Opens a file with any options but `append`: each write has a known offset.
     pub(crate) fn open_with(path: &Path, options: &OpenOptions) -> io::Result<Self> {
-        watched(&|| Operation::Create(path.into()), || options.open(path).map(Self))
+        watched(&|| Operation::Create(path.into()), || open_private(path, options).map(Self))
     }
 
     pub(crate) fn write_all_at(&self, bytes: &[u8], at: u64) -> io::Result<()> {
@@ -47,10 +47,6 @@ impl File {
 
     pub(crate) fn sync_data(&self) -> io::Result<()> {
         watched(&|| Operation::Sync(self.inode()), || self.0.sync_data()).inspect(|()| count_sync())
-    }
-
-    pub(crate) fn set_permissions(&self, permissions: Permissions) -> io::Result<()> {
-        self.0.set_permissions(permissions)
     }
 
     pub(crate) fn metadata(&self) -> io::Result<Metadata> {

@@ -4,11 +4,13 @@
 #![allow(clippy::disallowed_methods)]
 
 mod file;
+mod modes;
 mod operation;
 mod watcher;
 
-use std::fs::{self, OpenOptions};
+use std::fs::{self, DirBuilder, OpenOptions};
 use std::io::{self, Write};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Once, OnceLock};
@@ -16,6 +18,7 @@ use std::sync::{Once, OnceLock};
 use rustix::io::Errno;
 
 pub(crate) use file::File;
+pub(crate) use modes::{keep_mode, make_private, open_private};
 use operation::Operation;
 use watcher::watched;
 pub(crate) use watcher::{boot_number, note_sent};
@@ -73,16 +76,13 @@ pub(crate) fn report_unsynced(warn: impl FnOnce(&str)) {
 }
 
 /// Replaces a file as a whole, so that it is never seen half written. The new content is on disk
-/// before it replaces the old one. The file keeps its permissions.
+/// before it replaces the old one.
 pub(crate) fn replace_file(path: &Path, content: &[u8]) -> io::Result<()> {
     let mut name = path.file_name().unwrap_or_default().to_os_string();
     name.push(format!(".tmp-{}", std::process::id()));
     let temporary = path.with_file_name(name);
     let written = (|| {
         let mut file = File::create(&temporary)?;
-        if let Ok(before) = fs::metadata(path) {
-            file.set_permissions(before.permissions())?;
-        }
         file.write_all(content)?;
         file.sync_all()?;
         rename(&temporary, path)?;
@@ -102,15 +102,18 @@ pub(crate) fn overwrite(path: &Path, content: &[u8]) -> io::Result<File> {
     Ok(file)
 }
 
+/// Renames a file, which takes over the mode of the one that it replaces.
 pub(crate) fn rename(from: &Path, to: &Path) -> io::Result<()> {
+    keep_mode(from, to);
     watched(&|| Operation::Rename(from.into(), to.into()), || fs::rename(from, to))
 }
 
-/// Exchanges the names of two files. Not every file system supports this.
+/// Exchanges the names of two files, and gives the first one the mode of the second. Not every file system supports this.
 #[cfg(any(target_os = "linux", target_vendor = "apple"))]
 pub(crate) fn exchange(a: &Path, b: &Path) -> io::Result<()> {
     use rustix::fs::{CWD, RenameFlags, renameat_with};
 
+    keep_mode(a, b);
     watched(&|| Operation::Exchange(a.into(), b.into()), || {
         Ok(renameat_with(CWD, a, CWD, b, RenameFlags::EXCHANGE)?)
     })
@@ -122,6 +125,7 @@ pub(crate) fn exchange(_: &Path, _: &Path) -> io::Result<()> {
 }
 
 pub(crate) fn hard_link(from: &Path, to: &Path) -> io::Result<()> {
+    make_private(from);
     watched(&|| Operation::Link(from.into(), to.into()), || fs::hard_link(from, to))
 }
 
@@ -130,7 +134,7 @@ pub(crate) fn remove_file(path: impl AsRef<Path>) -> io::Result<()> {
 }
 
 pub(crate) fn create_dir(path: &Path) -> io::Result<()> {
-    watched(&|| Operation::Create(path.into()), || fs::create_dir(path))
+    watched(&|| Operation::Create(path.into()), || DirBuilder::new().mode(modes::NEW_DIRECTORY).create(path))
 }
 
 pub(crate) fn remove_dir_all(path: &Path) -> io::Result<()> {

@@ -54,8 +54,7 @@ struct LogFile {
 
 impl LogFile {
     fn open(path: &Path) -> io::Result<Self> {
-        #[allow(clippy::disallowed_methods, reason = "no start reads the log")]
-        let file = OpenOptions::new().create(true).append(true).open(path)?;
+        let file = crate::disk::open_private(path, OpenOptions::new().create(true).append(true))?;
         Ok(Self { path: std::path::absolute(path)?, file })
     }
 

@@ -53,6 +53,32 @@ impl Control {
         }
     }
 
+    /// Keeps other users from the data files that Redis or an earlier release has left open to all. Kept
+    /// files and journals are among them, because their names begin with that of the original.
+    pub(crate) fn make_old_files_private(&self) {
+        let stems =
+            [key::DBFILENAME, key::APPENDFILENAME, key::APPENDDIRNAME].map(|key| self.config.text(key));
+        let is_own = |path: &PathBuf| {
+            let name = path.file_name().unwrap_or_default().to_string_lossy();
+            stems
+                .iter()
+                .filter_map(|stem| name.strip_prefix(&**stem))
+                .any(|rest| rest.is_empty() || rest.starts_with('.'))
+        };
+        let own_in = |directory: &Path| {
+            std::fs::read_dir(directory)
+                .into_iter()
+                .flatten()
+                .flatten()
+                .map(|entry| entry.path())
+                .filter(is_own)
+        };
+        for path in own_in(Path::new(".")) {
+            own_in(&path).for_each(|file| disk::make_private(&file));
+            disk::make_private(&path);
+        }
+    }
+
     fn remove_from(&self, directory: &Path, writer_of: impl Fn(&str) -> Option<u32>) {
         let configured = [key::DBFILENAME, key::APPENDFILENAME].map(|key| self.config.text(key));
         for entry in std::fs::read_dir(directory).into_iter().flatten().flatten() {

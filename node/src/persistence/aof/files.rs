@@ -136,6 +136,11 @@ impl Directory {
         let name = [&self.file, &b".manifest"[..]].concat();
         let temporary = self.path_of(&[b"temp-", &name[..]].concat());
         let content = manifest.render();
+        // A new part replaces no file of its name, so it gets the mode of the manifest.
+        let before = self.read_manifest().unwrap_or_default();
+        for part in manifest.parts().filter(|part| before.parts().all(|old| old.name != part.name)) {
+            disk::keep_mode(&self.path_of(&part.name), &self.path_of(&name));
+        }
         let written = File::create(&temporary).and_then(|mut file| {
             file.write_all(&content)?;
             file.sync_all()?;

@@ -122,7 +122,7 @@ fn copy(from: &Path, offset: u64, to: &Path) -> io::Result<()> {
     let mut source = fs::File::open(from)?;
     let mut target = File::open_with(to, OpenOptions::new().write(true).create_new(true))?;
     let copied = (|| {
-        target.set_permissions(source.metadata()?.permissions())?;
+        disk::keep_mode(to, from);
         source.seek(SeekFrom::Start(offset))?;
         io::copy(&mut source, &mut target)?;
         target.sync_all()
