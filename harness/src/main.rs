@@ -57,6 +57,7 @@ enum Command {
 }
 
 fn main() -> ExitCode {
+    cli::passwords::hide();
     let exit = match parse().command {
         Command::Audit(args) => cli::audit::run(&args),
         Command::Bench(args) => cli::bench::run(&args),
@@ -95,7 +96,12 @@ fn parse() -> Cli {
     };
     let parsed = tool.try_get_matches_from_mut(arguments).and_then(|it| Cli::from_arg_matches(&it));
     parsed.unwrap_or_else(|error| {
-        let typed = Vec::from_iter(std::env::args_os().skip(1).map(|it| it.to_string_lossy().into_owned()));
+        let typed = Vec::from_iter(
+            slotproof_node::process_list::arguments()
+                .iter()
+                .skip(1)
+                .map(|it| it.to_string_lossy().into_owned()),
+        );
         let advice = match error.use_stderr() {
             true => cli::slips::advice(&tool, &typed),
             false => cli::slips::host_as_help(&typed),

@@ -109,3 +109,23 @@ fn explain_knows_the_three_sweeps() -> io::Result<()> {
     );
     Ok(())
 }
+
+#[test]
+#[cfg(target_os = "linux")]
+fn the_list_of_processes_shows_no_password() -> io::Result<()> {
+    use std::io::Read;
+    let node = std::net::TcpListener::bind("127.0.0.1:0")?;
+    let url = format!("redis://me:secret@{}", node.local_addr()?);
+    let mut command = std::process::Command::new(tool());
+    let mut child =
+        command.args(["audit", &url, "-a", "secret"]).stderr(std::process::Stdio::null()).spawn()?;
+    let (mut connection, mut request) = (node.accept()?.0, [0; 34]);
+    let shown = connection
+        .read_exact(&mut request)
+        .and_then(|()| std::fs::read_to_string(format!("/proc/{}/cmdline", child.id())));
+    child.kill().and_then(|()| child.wait())?;
+    assert!(request.ends_with(b"me\r\n$6\r\nsecret\r\n"), "{}", request.escape_ascii());
+    let shown = shown?;
+    assert!(shown.contains("redis://*********@127.0.0.1") && shown.ends_with("-a\0******\0"), "{shown}");
+    Ok(())
+}

@@ -22,6 +22,7 @@ pub mod observe;
 pub mod offline;
 pub mod persistence;
 mod process;
+pub mod process_list;
 pub mod rdb;
 mod released;
 pub mod replication;

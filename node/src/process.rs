@@ -7,11 +7,18 @@ use std::process::{Command, Stdio};
 
 use rustix::process::{Signal, getpid, kill_process, setsid};
 
-use crate::config::{Config, key};
+use crate::config::{Config, key, secrets_in_options};
 use crate::observe::Log;
+use crate::process_list;
 
 /// The environment variable that marks the background process of `daemonize yes`.
 const DAEMON_MARK: &str = "SLOTPROOF_DAEMON";
+
+/// Hides the passwords among the options from the list of processes.
+pub(crate) fn hide_passwords() {
+    let words = Vec::from_iter(process_list::arguments().iter().map(|it| it.as_encoded_bytes()));
+    process_list::hide(secrets_in_options(&words));
+}
 
 /// The program that has started this process and waits until it is ready.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,7 +86,7 @@ pub(crate) fn starts_daemon(config: &Config) -> bool {
 #[allow(unsafe_code)]
 pub(crate) fn start_daemon(stdin: &[u8]) -> io::Result<()> {
     let mut command = Command::new(std::env::current_exe()?);
-    command.args(std::env::args_os().skip(1)).env(DAEMON_MARK, "1");
+    command.args(process_list::arguments().iter().skip(1)).env(DAEMON_MARK, "1");
     command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
     // The session begins before `spawn` returns, so a terminal that closes at once ends nothing.
     // SAFETY: the closure makes one system call that is async-signal-safe, and allocates nothing.

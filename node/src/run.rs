@@ -29,6 +29,7 @@ pub(crate) type StartCluster = Box<dyn FnOnce(&Shared) -> Result<Inquiry, StartE
 /// Runs a server until it ends. `args` are the command-line arguments without the program's name.
 /// `start_cluster` is called if `cluster-enabled` is on.
 pub(crate) fn run_with(args: &[String], start_cluster: StartCluster) -> ExitCode {
+    process::hide_passwords();
     let mut stdin = Tee { text: Vec::new() };
     let mut commands = commands::table();
     let result = match parse_invocation(args, &mut stdin, &mut |old, new| commands.rename(old, new)) {

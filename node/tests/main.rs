@@ -44,6 +44,7 @@ mod plain;
 mod power;
 mod pressure;
 mod process;
+mod process_list;
 mod protection;
 mod rdb_files;
 mod released;

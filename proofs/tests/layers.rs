@@ -61,7 +61,7 @@ const LAYERS: &[Layers] = &[
     Layers {
         package: "node",
         folder: "",
-        order: "seeded < disk < memory < resp < data < rdb < acl < config < observe < process < trace < net < io_threads < lua < engine \
+        order: "seeded < disk < memory < resp < data < rdb < acl < config < observe < process_list < process < trace < net < io_threads < lua < engine \
                 < persistence replication < released < clients < commands < cluster < offline run",
         // The engine holds the state of persistence and replication, and calls them at these places.
         // The last two keep released paths.

@@ -19,7 +19,7 @@ static FROM_URLS: OnceLock<FromUrls> = OnceLock::new();
 /// Returns the command line with `host:port` in place of each URL. [`Login::access`] adds the rest of
 /// what the URLs say.
 pub(crate) fn arguments() -> Result<Vec<OsString>, String> {
-    let mut arguments: Vec<OsString> = std::env::args_os().collect();
+    let mut arguments = slotproof_node::process_list::arguments().to_vec();
     let found = take_urls(&mut arguments)?;
     FROM_URLS.get_or_init(|| found);
     Ok(arguments)

@@ -20,6 +20,7 @@ mod json;
 mod next;
 pub(crate) mod out;
 mod pages;
+pub(crate) mod passwords;
 pub(crate) mod plan;
 pub(crate) mod prove;
 mod replace;

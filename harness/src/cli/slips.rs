@@ -8,9 +8,6 @@ use slotproof::admin::resp::split_address;
 
 use super::url::after_scheme;
 
-/// The options whose values are never printed.
-const SECRET: [&str; 3] = ["-a", "--auth", "--pass"];
-
 /// Returns advice for arguments that the parser of `tool` has refused. They lack the program's name.
 pub(crate) fn advice(tool: &Command, arguments: &[String]) -> Option<String> {
     let is_of_cluster = |name: &str| has(tool, "cluster", name);
@@ -113,7 +110,7 @@ fn run(reason: &str, parts: &[&[&str]]) -> String {
     let (mut line, mut is_secret) = (String::new(), false);
     for word in parts.concat() {
         let shown = if is_secret { "PASSWORD".into() } else { without_password(word) };
-        is_secret = !is_secret && SECRET.contains(&word);
+        is_secret = !is_secret && super::passwords::OPTIONS.contains(&word);
         let is_plain =
             !shown.is_empty() && shown.chars().all(|c| c.is_alphanumeric() || "-_.,:/=@+%".contains(c));
         line += &if is_plain { format!(" {shown}") } else { format!(" '{}'", shown.replace('\'', r"'\''")) };
@@ -122,7 +119,9 @@ fn run(reason: &str, parts: &[&[&str]]) -> String {
 }
 
 fn without_password(word: &str) -> String {
-    if let Some((option, _)) = word.split_once('=').filter(|(option, _)| SECRET.contains(option)) {
+    if let Some((option, _)) =
+        word.split_once('=').filter(|(option, _)| super::passwords::OPTIONS.contains(option))
+    {
         return format!("{option}=PASSWORD");
     }
     if word.len() > 2 && word.starts_with("-a") {

@@ -3,6 +3,7 @@
 
 use std::fmt;
 use std::io::Read;
+use std::ops::Range;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
@@ -285,6 +286,26 @@ fn option_lines(args: &[String]) -> Result<Vec<Vec<Vec<u8>>>, StartError> {
         name_alone = false;
     }
     Ok(lines)
+}
+
+/// Returns the parts of a command line that may be secrets: the position of each such argument, and a
+/// range of its bytes. It divides the arguments as [`option_lines`] does. Of `user` and `rename-command`
+/// all values count.
+pub(crate) fn secrets_in_options(args: &[&[u8]]) -> Vec<(usize, Range<usize>)> {
+    let (mut parts, mut hides, mut needs_value) = (Vec::new(), false, false);
+    for (position, arg) in args.iter().enumerate() {
+        let is_value = std::mem::take(&mut needs_value);
+        let mut start = 0;
+        if let Some(option) = arg.strip_prefix(b"--").filter(|it| !it.is_empty() && !is_value) {
+            let name = option.split(u8::is_ascii_whitespace).next().unwrap_or_default();
+            let is = |other: &str| name.eq_ignore_ascii_case(other.as_bytes());
+            hides = is_secret(name) || is("user") || is("rename-command");
+            needs_value = option.trim_ascii_end() == name && !is("save");
+            start = arg.len() - option.len() + name.len() + 1;
+        }
+        parts.extend((hides && start < arg.len()).then_some((position, start..arg.len())));
+    }
+    parts
 }
 
 /// Returns the files that an `include` names. The last part of the path may be a pattern, which may

@@ -16,6 +16,7 @@ use crate::resp::{parse_f64, parse_i64};
 
 pub(crate) use directives::is_secret;
 pub use directives::{DIRECTIVES, Directive, HIDDEN, Key, Kind, find, key};
+pub(crate) use file::secrets_in_options;
 pub use file::{Invocation, Rename, StartError, parse_invocation};
 pub use later::{LATER_DIRECTIVES, LATER_NAMES};
 pub use rewrite::rewrite;

@@ -682,7 +682,7 @@ fn shown<A: AsRef<[u8]>>(words: &[A]) -> String {
 }
 
 /// Returns how many words of a request stand before the first one that may be a password.
-pub(crate) fn before_passwords<A: AsRef<[u8]>>(words: &[A]) -> usize {
+pub fn before_passwords<A: AsRef<[u8]>>(words: &[A]) -> usize {
     let words: Vec<String> =
         words.iter().map(|w| String::from_utf8_lossy(w.as_ref()).to_lowercase()).collect();
     let words: Vec<&str> = words.iter().map(String::as_str).collect();

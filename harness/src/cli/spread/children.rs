@@ -29,7 +29,8 @@ impl Children {
         let mut children = Self(Vec::new());
         for (process, listener) in (1..).zip(others) {
             let mut command = Command::new(env::current_exe()?);
-            command.args(env::args_os().skip(1)).env(PLACE, format!("{process}\n{}", addresses.join("\n")));
+            command.args(slotproof_node::process_list::arguments().iter().skip(1));
+            command.env(PLACE, format!("{process}\n{}", addresses.join("\n")));
             // Ctrl-C reaches only the parent, which then ends the search in all processes.
             command.process_group(0).stdin(OwnedFd::from(listener)).stdout(Stdio::null());
             let child = command.spawn();

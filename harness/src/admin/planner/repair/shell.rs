@@ -15,9 +15,11 @@ use crate::admin::resp::Tls;
 /// The host and the port that MIGRATE names, for each source and target.
 pub(super) type Routes = BTreeMap<(NodeId, NodeId), Route>;
 
-/// The password as an argument of `redis-cli --quoted-input`. Each of its bytes is written as `\xNN`.
-const PASSWORD: &str =
-    r#""\"$(printf %s "$REDISCLI_AUTH" | od -An -v -tx1 | tr -d '\n' | sed 's/ /\\x/g')\"""#;
+/// Runs the `redis-cli` that follows with the password as its standard input. In an argument, all users of
+/// the machine could read it.
+const WITH_PASSWORD: &str = r#"sh -c 'printf %s "$REDISCLI_AUTH" | "$@"' sh "#;
+/// The argument that `redis-cli -X` replaces by its standard input.
+const PASSWORD: &str = "PASSWORD-FROM-INPUT";
 
 /// Returns the beginning of a shell command that sends a request to the node at `host:port`.
 pub(super) fn redis_cli(address: &str, access: &Access) -> String {
@@ -53,6 +55,10 @@ pub(super) fn lines(
         (Some(user), Some(_)) => format!(" auth2 {} {PASSWORD}", quote_twice(user)),
     };
     let at = redis_cli(snapshot.address(&from), access);
+    let migrates = match access.password {
+        Some(_) => format!("{WITH_PASSWORD}{at} -X {PASSWORD}"),
+        None => at.clone(),
+    };
     let (host, port) = routes.get(&(from, to)).cloned().unwrap_or_default();
     let target = format!("{} {port}", quote_twice(&host));
     // The names of keys pass the shell in quotes, so they may contain any bytes.
@@ -60,7 +66,7 @@ pub(super) fn lines(
         format!(r#"until [ "$({at} cluster countkeysinslot {slot})" = 0 ]; do"#),
         format!("    {at} --no-raw cluster getkeysinslot {slot} 100 | sed -n 's/^ *[0-9]*) //p' |"),
         format!(
-            r#"        xargs -d '\n' {at} --quoted-input migrate {target} '""' 0 60000{login} keys || exit"#
+            r#"        xargs -d '\n' {migrates} --quoted-input migrate {target} '""' 0 60000{login} keys || exit"#
         ),
         "done".into(),
     ]
