@@ -55,9 +55,9 @@ pub(crate) fn report(group: &str, title: &str, predicted: &Costs, counted: &Cost
         let _ = writeln!(text, "    {name:<36} {predicted:>9} {counted:>9}");
     }
     eprint!("{text}");
-    // A benchmark is in `deps` of its profile, beside which Criterion has its directory.
-    let beside = || Some(std::env::current_exe().ok()?.ancestors().nth(3)?.join("criterion"));
-    let directory = std::env::var_os("CRITERION_HOME").map(PathBuf::from).or_else(beside).expect("a place");
+    // Criterion has its directory beside the one for temporary files.
+    let beside = || PathBuf::from(env!("CARGO_TARGET_TMPDIR")).with_file_name("criterion");
+    let directory = std::env::var_os("CRITERION_HOME").map_or_else(beside, PathBuf::from);
     std::fs::create_dir_all(&directory).expect("a directory");
     std::fs::write(directory.join(format!("{group}-costs.txt")), text).expect("a report");
     assert_eq!(predicted, counted, "the model and the nodes differ");
