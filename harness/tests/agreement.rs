@@ -33,15 +33,11 @@ fn check(words: &[&[&str]]) -> io::Result<String> {
 }
 
 fn of_json(json: &Value) -> Words {
-    let word = |it: &Value| match it["outcome"].as_str().unwrap() {
-        "holds" if json["evidence"] == "sampled" => "holds in the sample".into(),
-        word => word.to_string(),
-    };
     json["properties"]
         .as_array()
         .unwrap()
         .iter()
-        .map(|it| (it["name"].as_str().unwrap().into(), word(it)))
+        .map(|it| (it["name"].as_str().unwrap().into(), it["outcome"].as_str().unwrap().into()))
         .collect()
 }
 
@@ -179,10 +175,10 @@ const QUESTIONS: &str = "like = 'abort-during-ask'\n\
 const ANSWERS: [[&str; 4]; 7] = [
     ["yes", "can happen", "yes", "can happen"],
     ["no", "can't happen", "no", "t happen: "],
-    ["not in the sample", "not in the sample", "no", "does not happen in the sample"],
+    ["not in the sample", "not in the sample", "not in the sample", "does not happen in the sample"],
     ["violated", "happens", "violated", "must not happen and does"],
     ["holds", "never happens", "holds", "never happens"],
-    ["holds in the sample", "not in the sample", "holds", "does not happen in the sample"],
+    ["holds in the sample", "not in the sample", "holds in the sample", "does not happen in the sample"],
     ["open", "not found yet", "open", "not all states were explored"],
 ];
 

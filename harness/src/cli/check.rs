@@ -486,7 +486,7 @@ fn tell(run: &Run, args: &Check) {
     }
     for question in &c.questions {
         let note = if question.expected { "" } else { "NOT EXPECTED: " };
-        out::line(format_args!("  {note}{}", run.sentence(question)));
+        out::line(format_args!("  {note}{}", question.sentence()));
         if let Some(story) = question.own_story().filter(|_| !quiet) {
             out::line(format_args!("  {}", story.steps().to_string().replace('\n', "\n  ")));
         }

@@ -265,7 +265,7 @@ fn overview(run: &Run) -> String {
         }
     }
     items += "</ul>\n<ul>\n";
-    items.extend(run.checked.questions.iter().map(|question| item("question", &run.sentence(question))));
+    items.extend(run.checked.questions.iter().map(|question| item("question", &question.sentence())));
     items.extend(run.notes().iter().map(|(label, note)| item(label, note)));
     let depth = if run.adapted.as_sets {
         String::new()
@@ -291,7 +291,7 @@ fn world(shown @ Shown { run, .. }: &Shown) -> String {
         c.questions.iter().partition(|question| question.steps.is_some());
     for question in found.into_iter().chain(not_found) {
         let surprise = if question.expected { "" } else { "NOT EXPECTED: " };
-        let _ = writeln!(body, "<h2>{surprise}{}</h2>", escaped(&run.sentence(question)));
+        let _ = writeln!(body, "<h2>{surprise}{}</h2>", escaped(&question.sentence()));
         body.extend(question.own_story().map(|story| figure(run, &question.name, story)));
         let _ = writeln!(body, "<p>The question was: <code>{}</code></p>", escaped(&question.state));
     }

@@ -10,8 +10,8 @@ mod watch;
 
 use serde::Serialize;
 use slotproof_model::check::explore::{Division, Mesh, Spread};
-use slotproof_model::check::scenario::{Evidence, Scenario, ScenarioError};
-use slotproof_model::check::world::{Judged, Reduction, Standing, Story};
+use slotproof_model::check::scenario::{Scenario, ScenarioError};
+use slotproof_model::check::world::{Judged, Reduction, Story};
 
 pub use answers::Answer;
 pub use disk::OnDisk;
@@ -22,8 +22,7 @@ pub use slotproof_model::check::meanings::{property_as_subject, property_in_word
 pub use stages::Adapted;
 pub use watch::News;
 
-/// The result of exploring a scenario, in the words of its JSON. [`Run`] also tells a sample from a search
-/// of all orders.
+/// The result of exploring a scenario, in the words of its JSON.
 #[derive(Clone, Debug, Serialize)]
 pub struct Checked {
     /// The name of the scenario.
@@ -84,8 +83,8 @@ fn under_both_names<S: serde::Serializer>(stale_headers: &u8, to: S) -> Result<S
 pub struct Property {
     /// `S1`, `L2`, ...
     pub name: String,
-    /// `holds` or `violated`. If a limit ended the search, `not violated yet`, or `not judged` for
-    /// a property of states at rest.
+    /// `holds` or `violated`. If only some orders were searched, `holds in the sample`. If a limit ended
+    /// the search, `not violated yet`, or `not judged` for a property of states at rest.
     pub outcome: String,
     /// Whether the scenario expects this outcome. Also true if the outcome is still open.
     pub expected: bool,
@@ -108,7 +107,7 @@ impl Property {
         let spent = if is_spent { " (only because the budget `more_elections` is spent)" } else { "" };
         Self {
             name: result.name.clone(),
-            outcome: word_in_json(result),
+            outcome: result.word().into(),
             expected: result.is_expected,
             steps: result.steps,
             complaint: result.story.as_ref().map(|story| format!("{}{spent}", story.complaint)),
@@ -116,15 +115,6 @@ impl Property {
             story: result.story.clone().filter(|_| result.same_run_as.is_none()),
         }
     }
-}
-
-/// The released fields have no word for a sample. The field `evidence` has it.
-fn word_in_json(result: &Judged) -> String {
-    match result.standing {
-        Standing::NotFound(Evidence::Sampled) => Standing::NotFound(Evidence::Explored).word(result.asks),
-        _ => result.word(),
-    }
-    .into()
 }
 
 impl Checked {

@@ -4,7 +4,7 @@ use serde::Serialize;
 use slotproof_model::check::questions::Question;
 use slotproof_model::check::world::{Judged, Story};
 
-use super::{property_as_subject, word_in_json};
+use super::property_as_subject;
 
 /// The answer to one question.
 #[derive(Clone, Debug, Serialize)]
@@ -13,7 +13,8 @@ pub struct Answer {
     pub name: String,
     /// The condition.
     pub state: String,
-    /// `yes` or `no` for `[[reach]]`, and `holds` or `violated` for `[[never]]`. `open` if the
+    /// `yes` or `no` for `[[reach]]`, and `holds` or `violated` for `[[never]]`. A sample has
+    /// `not in the sample` in place of `no`, and `holds in the sample` in place of `holds`. `open` if the
     /// search ended before the answer was known.
     pub answer: String,
     /// Whether the scenario expects this answer. Also true if it expects none, or if the answer is
@@ -36,7 +37,7 @@ impl Answer {
         let mut answer = Self {
             name: result.name.clone(),
             state: question.state.text.clone(),
-            answer: word_in_json(result),
+            answer: result.word().into(),
             expected: result.is_expected,
             steps: result.steps,
             leaves_out_excused: result.leaves_out_excused,
@@ -58,12 +59,8 @@ impl Answer {
         self.story.as_ref().filter(|_| self.same_run_as.is_none())
     }
 
-    /// Returns the answer as a sentence. For a sample use [`Run::sentence`](super::Run::sentence).
+    /// Returns the answer as a sentence.
     pub fn sentence(&self) -> String {
-        self.sentence_with(false)
-    }
-
-    pub(super) fn sentence_with(&self, is_sample: bool) -> String {
         let name = match &self.same_run_as {
             Some(property) => format!("{} (see {} for the steps)", self.name, property_as_subject(property)),
             None => self.name.clone(),
@@ -76,7 +73,7 @@ impl Answer {
         };
         let answer = match self.answer.as_str() {
             "yes" => format!("can happen, {steps}"),
-            "no" | "holds" if is_sample => "does not happen in the sample".into(),
+            "not in the sample" | "holds in the sample" => "does not happen in the sample".into(),
             "no" => "can't happen".into(),
             "violated" => format!("must not happen and does, {steps}"),
             "holds" => "never happens".into(),

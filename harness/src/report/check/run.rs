@@ -207,11 +207,6 @@ impl Run {
             .chain(excused)
             .collect()
     }
-
-    /// Returns the answer to one of its questions as a sentence.
-    pub fn sentence(&self, answer: &Answer) -> String {
-        answer.sentence_with(self.findings.evidence == Evidence::Sampled)
-    }
 }
 
 impl Status {
