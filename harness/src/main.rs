@@ -36,8 +36,6 @@ enum Command {
     Replay(cli::replay::Replay),
     Plan(cli::plan::Plan),
     Prove(cli::prove::Prove),
-    #[command(hide = true)]
-    Reshard(cli::reshard::Reshard),
     Simulate(cli::simulate::Simulate),
     Torture(cli::torture::Torture),
     /// Run a server. It takes the arguments of redis-server.
@@ -72,7 +70,6 @@ fn main() -> ExitCode {
         Command::Replay(args) => cli::replay::run(&args),
         Command::Plan(args) => cli::plan::run(&args),
         Command::Prove(args) => cli::prove::run(&args),
-        Command::Reshard(args) => cli::reshard::run(&args),
         Command::Simulate(args) => cli::simulate::run(&args),
         Command::Torture(args) => cli::torture::run(&args),
         Command::Node { args } => return slotproof_node::run(&args),

@@ -45,9 +45,9 @@ fn a_reshard_under_load_survives_its_operator_and_a_master_and_conforms() -> io:
     assert!(demo.verdict.confirmed > 0, "replicas have confirmed changes");
     let report = conform(&demo.traces()?).map_err(|d| io::Error::other(d.to_string()))?;
     assert_eq!(report.violations, Vec::<String>::new());
-    // The first eight processes are killed. Their traces lack the last heartbeats, but no step that
+    // The first nine processes are killed. Their traces lack the last heartbeats, but no step that
     // was saved.
-    assert_eq!((report.traces, report.cut_off.len()), (16, 8), "{report}");
+    assert_eq!((report.traces, report.cut_off.len()), (17, 9), "{report}");
     assert!(report.coverage.0.contains_key("election: won"), "{report}");
     let moves = ["command: SETSLOT MIGRATING", "command: SETSLOT IMPORTING", "command: SETSLOT NODE"];
     assert!(moves.iter().all(|rule| report.coverage.0.contains_key(rule)), "{report}");

@@ -64,6 +64,8 @@ fn a_slip_names_the_right_command_and_no_password() -> io::Result<()> {
         ("check redis://me:secret@127.0.0.1:1", "audit redis://me:PASSWORD@127.0.0.1:1"),
         ("-a secret --cluster fix 127.0.0.1:1", "cluster -a PASSWORD fix 127.0.0.1:1"),
         ("rebalance 127.0.0.1:1", "cluster rebalance 127.0.0.1:1"),
+        ("reshard 127.0.0.1:1 --to b --slots 100", "cluster reshard 127.0.0.1:1 --to b --slots 100"),
+        ("reshard 127.0.0.1:1 --to b --slots 0-99", "cluster reshard 127.0.0.1:1 --to b --ranges 0-99"),
     ] {
         let ended = says(typed, Path::new(""))?;
         assert_eq!((ended.status.code(), ended.stdout.as_str()), (Some(2), ""), "{typed}");
@@ -82,21 +84,6 @@ fn cluster_audit_prints_what_audit_prints() -> io::Result<()> {
     for line in ["cluster audit --file DIR/view --json", "cluster --json audit --file DIR/view"] {
         assert_eq!(says(line, dir.path())?.stdout, wanted, "{line}");
     }
-    Ok(())
-}
-
-#[test]
-fn reshard_without_cluster_warns_a_script_and_asks_it_nothing() -> io::Result<()> {
-    let ended = says("reshard no-address --to b --slots 100", Path::new(""))?;
-    assert_eq!((ended.status.code(), ended.stdout.as_str()), (Some(1), ""));
-    for part in
-        ["moves slot number 100", "slotproof cluster reshard no-address --from all --to b --slots 100"]
-    {
-        assert!(ended.stderr.contains(part), "{}", ended.stderr);
-    }
-    // The last line is the error of the connection, so the command has begun its work.
-    let last = ended.stderr.lines().last().unwrap_or_default();
-    assert!(last.starts_with("slotproof: ") && last.contains("no-address"), "{}", ended.stderr);
     Ok(())
 }
 

@@ -29,7 +29,7 @@ fn completions_and_man_pages_know_the_commands() -> io::Result<()> {
     let page = std::fs::read_to_string(pages.join("slotproof-cluster-fix.1"))?;
     assert!(page.contains("take\\-misplaced"), "{page}");
     // A hidden command has no page.
-    assert!(!pages.join("slotproof-reshard.1").exists());
+    assert!(!pages.join("slotproof-variant-node.1").exists());
     let file = dir.path().join("file");
     std::fs::write(&file, "")?;
     assert_eq!(says(&["man", &file.to_string_lossy()])?.status.code(), Some(1));

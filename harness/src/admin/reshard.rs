@@ -171,40 +171,30 @@ pub fn reshard(
     from: Option<&str>,
     to: &str,
     slots: &[u16],
-    told: impl FnMut(u16, usize),
+    mut told: impl FnMut(u16, usize),
 ) -> io::Result<Moved> {
-    Operator::connect(entry, &Access::default())?.reshard(from, to, slots, told)
+    let mut operator = Operator::connect(entry, &Access::default())?;
+    operator.replace = true;
+    let name = |text: &str| {
+        text.parse::<NodeId>()
+            .map_err(|_| io::Error::other(format!("{text} is not a master that can be reached")))
+    };
+    let (from, to) = (from.map(name).transpose()?, name(to)?);
+    let mut keys: BTreeMap<u16, usize> = BTreeMap::new();
+    let mut observer = |it: &Move, step| {
+        match step {
+            MoveStep::Keys(n) => *keys.entry(it.slot).or_default() += n,
+            MoveStep::NodeAtOthers => told(it.slot, keys.remove(&it.slot).unwrap_or(0)),
+            _ => {}
+        }
+        ControlFlow::Continue(())
+    };
+    let resumed = operator.resume(&mut observer)?;
+    let moved = operator.bring(slots, from, to, &mut observer)?;
+    Ok(Moved { resumed: resumed.resumed, keys: resumed.keys + moved.keys, ..moved })
 }
 
 impl Operator {
-    /// See [`reshard`].
-    pub(crate) fn reshard(
-        &mut self,
-        from: Option<&str>,
-        to: &str,
-        slots: &[u16],
-        mut told: impl FnMut(u16, usize),
-    ) -> io::Result<Moved> {
-        self.replace = true;
-        let name = |text: &str| {
-            text.parse::<NodeId>()
-                .map_err(|_| io::Error::other(format!("{text} is not a master that can be reached")))
-        };
-        let (from, to) = (from.map(name).transpose()?, name(to)?);
-        let mut keys: BTreeMap<u16, usize> = BTreeMap::new();
-        let mut observer = |it: &Move, step| {
-            match step {
-                MoveStep::Keys(n) => *keys.entry(it.slot).or_default() += n,
-                MoveStep::NodeAtOthers => told(it.slot, keys.remove(&it.slot).unwrap_or(0)),
-                _ => {}
-            }
-            ControlFlow::Continue(())
-        };
-        let resumed = self.resume(&mut observer)?;
-        let moved = self.bring(slots, from, to, &mut observer)?;
-        Ok(Moved { resumed: resumed.resumed, keys: resumed.keys + moved.keys, ..moved })
-    }
-
     /// Creates an operator with connections to all masters that the node at `entry` (`host:port`)
     /// knows and has not marked as failed.
     ///

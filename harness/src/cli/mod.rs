@@ -25,7 +25,6 @@ pub(crate) mod plan;
 pub(crate) mod prove;
 mod replace;
 pub(crate) mod replay;
-pub(crate) mod reshard;
 pub(crate) mod shell;
 pub(crate) mod simulate;
 pub(crate) mod slips;

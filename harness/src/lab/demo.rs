@@ -3,7 +3,8 @@
 
 mod handover;
 
-use std::io::{self, BufRead, BufReader};
+use std::fs::File;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -12,16 +13,13 @@ use slotproof_model::key_slot;
 
 use crate::admin::planner::Strategy;
 use crate::admin::reshard::ranges;
+use crate::admin::resp::Value;
 use crate::lab::client::RedirectCounts;
-use crate::lab::cluster::{Cluster, Node, Process, Program, wait_for};
+use crate::lab::cluster::{Cluster, Node, PATIENCE, Process, Program, wait_for};
 use crate::lab::history::{Verdict, check_with};
 use crate::lab::load::{Load, Plan as LoadPlan, Running, key_name};
 use crate::lab::roles::RoleWatch;
 use crate::lab::takeover::kill_master;
-
-/// The demo gives its operator this variable, with which `slotproof reshard` prints no warning.
-#[doc(hidden)]
-pub const IN_DEMO: &str = "SLOTPROOF_IN_DEMO";
 
 /// The length of a value, in bytes.
 const VALUE_BYTES: usize = 64;
@@ -34,6 +32,8 @@ const VICTIM: usize = MASTERS / 2;
 const NODE_TIMEOUT_MS: &str = "3000";
 /// On average, a client waits for a replica after one of this number of changes.
 const CONFIRM_ONE_OF: u64 = 16;
+/// The pause between two looks at a node. A small move takes only milliseconds.
+const LOOK_PAUSE: Duration = Duration::from_micros(200);
 
 /// The sizes of a run.
 #[derive(Clone, Copy, Debug)]
@@ -55,8 +55,7 @@ pub struct DemoReport {
     pub cluster: Cluster,
     /// The seconds in which the slots moved. The time without a master is not included.
     pub reshard_seconds: f64,
-    /// The number of keys that moved. Key by key, those of open slots that had moved when the operator
-    /// was killed are not counted.
+    /// The number of keys that the new master has after the move.
     pub keys_moved: usize,
     /// Operations per second while the slots moved.
     pub load_rate: f64,
@@ -115,10 +114,16 @@ pub fn run_with(
     wait_busy(&running)?;
 
     let (begun, before) = (Instant::now(), running.operations());
-    let operator = Operator { tool, entry: &nodes[0], to: &target, slots: &slots };
-    let (keys_moved, gap) = match way {
-        Strategy::KeyByKey => key_by_key(&mut cluster, &operator, &running, plan.slots, &mut told)?,
-        _ => handover::reshard(&mut cluster, &operator, &mut told)?,
+    let log = cluster.dir().join("operator.log");
+    let operator = Operator { tool, entry: &nodes[0], to: &target, slots: &slots, log: &log };
+    let gap = match way {
+        Strategy::KeyByKey => key_by_key(&mut cluster, &operator, &running, &mut told),
+        _ => handover::reshard(&mut cluster, &operator, &mut told),
+    };
+    let gap = gap.map_err(|e| io::Error::new(e.kind(), format!("{e}\n{}", operator.output())))?;
+    let keys_moved = match cluster.nodes[MASTERS].ask("DBSIZE")? {
+        Value::Int(keys) => usize::try_from(keys).unwrap_or(0),
+        other => return Err(io::Error::other(format!("DBSIZE is answered with {other:?}"))),
     };
     let reshard_seconds = (begun.elapsed() - gap).as_secs_f64();
     let load_rate = (running.operations() - before) as f64 / begun.elapsed().as_secs_f64();
@@ -134,9 +139,7 @@ pub fn run_with(
     record.operations.extend(load.read_all()?.operations);
     let failovers = roles.finish()?;
     let verdict = check_with(record.operations, &failovers);
-    let view = cluster.nodes[0].view()?;
-    let owned = view.iter().filter(|n| n.id == target).flat_map(|n| &n.slots);
-    let slots_at_target = owned.map(|range| ranges(range).map_or(0, |slots| slots.len())).sum();
+    let slots_at_target = count_slots(&cluster.nodes[0], &target)?.owned;
     cluster.nodes.iter_mut().try_for_each(|node| node.terminate().map(drop))?;
     Ok(DemoReport {
         cluster,
@@ -149,27 +152,57 @@ pub fn run_with(
     })
 }
 
-/// Moves this number of slots key by key. Returns the keys that moved, and the time without a master.
+/// Moves the slots key by key. Returns the time without a master.
 fn key_by_key(
     cluster: &mut Cluster,
     operator: &Operator<'_>,
     running: &Running,
-    slots: u16,
     told: &mut dyn FnMut(&str),
-) -> io::Result<(usize, Duration)> {
-    // Then slots of the second master are moving, the one that is killed.
-    let (done, keys_before) = operator.run_until_killed(usize::from(slots) / MASTERS)?;
+) -> io::Result<Duration> {
+    let (mut first, begun) = (operator.start(Strategy::KeyByKey)?, Instant::now());
+    let victim = cluster.nodes[VICTIM].id()?;
+    // Only timing decides at which step the operator is killed. On a busy machine it can end before.
+    while count_slots(&cluster.nodes[VICTIM], &victim)?.open == 0 && first.try_wait()?.is_none() {
+        if begun.elapsed() > PATIENCE {
+            return Err(io::Error::other("the operator has opened no slot of the second master"));
+        }
+        std::thread::park_timeout(LOOK_PAUSE);
+    }
+    drop(first);
+    let SlotCounts { owned, open } = count_slots(&cluster.nodes[MASTERS], operator.to)?;
     told(&format!(
-        "Killed the reshard command after {done} slots, and also the master whose slots were moving."
+        "Killed the reshard command after {owned} slots, and also the master whose slots were moving."
     ));
     let gap = kill_master(cluster, VICTIM)?.took;
     told(&replaced(gap));
+    cluster.nodes[VICTIM].restart()?;
+    wait_for("the former master has the data of its successor", || is_linked(&cluster.nodes[VICTIM]))?;
     wait_busy(running)?;
-    let Finished { finished, moved, keys } = operator.run_to_the_end()?;
+    if !operator.start(Strategy::KeyByKey)?.wait()?.success() {
+        return Err(io::Error::other("the operator has failed"));
+    }
     told(&format!(
-        "Repeated the reshard command. It finished {finished} half-moved slot(s), and moved {moved} more."
+        "Started that master again, and repeated the command. It finished {open} half-moved slot(s), and moved the rest."
     ));
-    Ok((keys_before + keys, gap))
+    Ok(gap)
+}
+
+struct SlotCounts {
+    owned: usize,
+    /// Only a node's own view shows its open slots.
+    open: usize,
+}
+
+/// Counts the slots of the node `id`, as `viewer` sees them.
+fn count_slots(viewer: &Node, id: &str) -> io::Result<SlotCounts> {
+    let entries = viewer.view()?.into_iter().filter(|n| n.id == id).flat_map(|n| n.slots);
+    let (open, owned): (Vec<_>, Vec<_>) = entries.partition(|entry| entry.starts_with('['));
+    let owned = owned.iter().filter_map(|range| ranges(range)).map(|slots| slots.len()).sum();
+    Ok(SlotCounts { owned, open: open.len() })
+}
+
+fn is_linked(replica: &Node) -> io::Result<bool> {
+    Ok(replica.ask("INFO replication")?.text().unwrap_or_default().contains("master_link_status:up"))
 }
 
 /// Describes a failover that took this time.
@@ -192,10 +225,6 @@ fn start(tool: &Path) -> io::Result<Cluster> {
         replica.ask(&format!("CLUSTER REPLICATE {}", master.id()?))?;
     }
     wait_for("each replica has the data of its master", || {
-        let is_linked = |node: &Node| {
-            let info = node.ask("INFO replication")?.text().unwrap_or_default();
-            Ok::<_, io::Error>(info.contains("master_link_status:up"))
-        };
         replicas.iter().try_fold(true, |all, node| Ok(all && is_linked(node)?))
     })?;
     Ok(cluster)
@@ -242,77 +271,25 @@ struct Operator<'a> {
     entry: &'a str,
     to: &'a str,
     slots: &'a str,
-}
-
-/// What an operator reports at its end.
-struct Finished {
-    /// The number of slots that it found open, and finished.
-    finished: usize,
-    /// The number of slots that it moved completely.
-    moved: usize,
-    keys: usize,
+    /// The file for the output of its last start.
+    log: &'a Path,
 }
 
 impl Operator<'_> {
-    fn start(&self) -> io::Result<(Process, impl Iterator<Item = io::Result<String>> + use<>)> {
-        let mut command = Command::new(self.tool);
-        command.args(["reshard", self.entry, "--to", self.to, "--slots", self.slots]).env(IN_DEMO, "1");
-        let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn()?;
-        let mut process = Process(child);
-        let out = process.0.stdout.take().ok_or_else(|| io::Error::other("no output"))?;
-        Ok((process, BufReader::new(out).lines()))
+    /// Starts `slotproof cluster reshard`.
+    fn start(&self, way: Strategy) -> io::Result<Process> {
+        let (mut command, log) = (Command::new(self.tool), File::create(self.log)?);
+        command.args(["cluster", "reshard", self.entry, "--to", self.to, "--ranges", self.slots]);
+        command.args(["--migration", &way.to_string(), "--yes", "--no-plan"]);
+        // A master that is killed within MIGRATE leaves copies at the target.
+        command.args((way == Strategy::KeyByKey).then_some("--replace"));
+        command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
+        Process::spawn(command)
     }
 
-    /// Runs the operator until `enough` slots are done, and kills it. Returns the slots that were
-    /// done, and their keys.
-    fn run_until_killed(&self, enough: usize) -> io::Result<(usize, usize)> {
-        let (mut process, lines) = self.start()?;
-        let (mut done, mut keys, mut is_killed) = (0, 0, false);
-        for line in lines {
-            let line = line?;
-            if line.starts_with("slot ") {
-                done += 1;
-                keys += number(&line, "keys=");
-            }
-            if done >= enough && !is_killed {
-                // This kills the operator while the next group of slots is open. Only timing decides
-                // at which step.
-                std::thread::park_timeout(Duration::from_millis(2));
-                process.0.kill()?;
-                is_killed = true;
-            }
-        }
-        process.0.wait()?;
-        if is_killed {
-            Ok((done, keys))
-        } else {
-            Err(io::Error::other(format!("the operator ended after {done} slots")))
-        }
+    fn output(&self) -> String {
+        std::fs::read_to_string(self.log).unwrap_or_default()
     }
-
-    /// Starts the operator again, and waits until it has finished.
-    fn run_to_the_end(&self) -> io::Result<Finished> {
-        let (mut process, lines) = self.start()?;
-        let mut last = String::new();
-        for line in lines {
-            last = line?;
-        }
-        let status = process.0.wait()?;
-        match last.strip_prefix("done ") {
-            Some(text) if status.success() => Ok(Finished {
-                finished: number(text, "resumed="),
-                moved: number(text, "slots="),
-                keys: number(text, "keys="),
-            }),
-            _ => Err(io::Error::other(format!("the operator failed: {status}, {last}"))),
-        }
-    }
-}
-
-/// Returns the number behind `name` (`keys=`) in a line of the operator, or 0.
-fn number(line: &str, name: &str) -> usize {
-    let word = line.split(' ').find_map(|word| word.strip_prefix(name));
-    word.and_then(|n| n.parse().ok()).unwrap_or(0)
 }
 
 /// The former name of [`DemoReport`].

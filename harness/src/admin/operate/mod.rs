@@ -35,7 +35,6 @@ mod slots;
 mod snapshots;
 mod strategy;
 mod tally;
-mod unplanned;
 mod views;
 mod watch;
 
@@ -52,5 +51,3 @@ pub use replace::{ReplaceOptions, replace};
 pub(crate) use replace::{digest::read_keys, follow::synchronise};
 pub(crate) use run::Run;
 pub use strategy::MigrationOptions;
-#[doc(hidden)]
-pub use unplanned::move_unplanned;

@@ -1,37 +1,27 @@
 //! The reshard of the demo by hand-over. The operator is killed during the first job, and a master
 //! during the second one.
 
-use std::fs::File;
 use std::io;
-use std::path::Path;
-use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use slotproof_model::NodeId;
 use slotproof_model::recipe::Atomic;
 
-use super::{MASTERS, Operator, VICTIM, replaced};
+use super::{LOOK_PAUSE, Operator, VICTIM, replaced};
 use crate::admin::manager::jobs::{Phase, Record};
+use crate::admin::planner::Strategy;
 use crate::admin::reshard::{Access, Peer};
-use crate::admin::resp::Value;
 use crate::lab::cluster::{Cluster, Node, PATIENCE, Process};
 use crate::lab::takeover::kill_master_when;
 
-/// The pause between two looks at a source. A small job takes only milliseconds.
-const LOOK_PAUSE: Duration = Duration::from_micros(200);
-
-/// Moves the slots. Returns the keys that the target has then, and the time without a master.
+/// Moves the slots. Returns the time without a master.
 pub(super) fn reshard(
     cluster: &mut Cluster,
     operator: &Operator<'_>,
     told: &mut dyn FnMut(&str),
-) -> io::Result<(usize, Duration)> {
-    let log = cluster.dir().join("operator.log");
-    let with_log = |e: io::Error| {
-        io::Error::new(e.kind(), format!("{e}\n{}", std::fs::read_to_string(&log).unwrap_or_default()))
-    };
-    let mut first = start(operator, &log)?;
-    let job = await_job(&cluster.nodes[0], &mut first, Phase::Starting).map_err(with_log)?;
+) -> io::Result<Duration> {
+    let mut first = operator.start(Strategy::Atomic)?;
+    let job = await_job(&cluster.nodes[0], &mut first, Phase::Starting)?;
     drop(first);
     told(&format!(
         "Killed that command when the first of its 3 hand-overs was {}, and ran it again.",
@@ -40,11 +30,11 @@ pub(super) fn reshard(
 
     let (mut second, mut phase) = (None, Phase::Starting);
     let cue = |cluster: &Cluster| {
-        let process = second.insert(start(operator, &log)?);
+        let process = second.insert(operator.start(Strategy::Atomic)?);
         phase = await_job(&cluster.nodes[VICTIM], process, Phase::CatchingUp)?.phase;
         Ok(())
     };
-    let gap = kill_master_when(cluster, VICTIM, cue).map_err(with_log)?.took;
+    let gap = kill_master_when(cluster, VICTIM, cue)?.took;
     told(&format!(
         "When the second hand-over was {}, killed the master that gives the slots away.",
         phase.doing()
@@ -53,27 +43,15 @@ pub(super) fn reshard(
     let status = second.as_mut().map(|process| process.wait()).transpose()?;
     // Status 3 reports the failed master. On a busy machine the command can end before the kill.
     if !status.is_some_and(|status| matches!(status.code(), Some(0 | 3))) {
-        return Err(with_log(io::Error::other("the operator has failed")));
+        return Err(io::Error::other("the operator has failed"));
     }
-    told(match std::fs::read_to_string(&log)?.contains("a new job follows") {
+    told(match operator.output().contains("a new job follows") {
         true => {
             "The servers rolled that hand-over back by themselves. The command repeated it, and ran the third one."
         }
         false => "The servers finished that hand-over by themselves, and the command ran the third one.",
     });
-    match cluster.nodes[MASTERS].ask("DBSIZE")? {
-        Value::Int(keys) => Ok((usize::try_from(keys).unwrap_or(0), gap)),
-        other => Err(io::Error::other(format!("DBSIZE is answered with {other:?}"))),
-    }
-}
-
-/// Starts `slotproof cluster reshard`, which writes to `log`.
-fn start(operator: &Operator<'_>, log: &Path) -> io::Result<Process> {
-    let (mut command, log) = (Command::new(operator.tool), File::create(log)?);
-    command.args(["cluster", "reshard", operator.entry, "--to", operator.to, "--ranges", operator.slots]);
-    command.args(["--migration", "atomic", "--yes", "--no-plan"]);
-    command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
-    Process::spawn(command)
+    Ok(gap)
 }
 
 /// Returns the first job of a source that is seen in this phase, or in a later one.
