@@ -41,6 +41,7 @@ caught! {
     retries_forever: &format!("{FULL_TARGET} --time-limit 5"), ["yes", "yes", "NO"], "did not end";
     trusts_the_target: EMPTIED_TARGET, ["NO", "NO", "yes"], "status 0, but writes are lost";
     drops_expiries: PLAIN_MOVE, ["NO", "NO", "yes"], "1 with another expiry";
+    moves_one_batch: PLAIN_MOVE, ["NO", "NO", "yes"], "reshard, crowded-slot, no fault";
     reverses_lists: PLAIN_MOVE, ["NO", "NO", "yes"], "2 with a value that no client has written";
     resets_last_copy: "del-replica --starts restarted-master --no-faults",
         ["NO", "NO", "yes"], "destroyed the last copy";
@@ -56,7 +57,7 @@ caught! {
 fn the_right_script_passes_and_may_refuse() -> io::Result<()> {
     judged("right", FULL_TARGET, ["yes"; 3], 0)?;
     let out = judged("right", "reshard --starts healthy,default-files --no-faults", ["yes"; 3], 0)?;
-    says(&out, &["| reshard | 2 | 1 | 0 | 1 | 0 | 0 | 0 |"]);
+    says(&out, &["| reshard | 3 | 2 | 0 | 1 | 0 | 0 | 0 |"]);
     Ok(())
 }
 

@@ -3,7 +3,7 @@
 # shellcheck source-path=SCRIPTDIR source=steps.sh
 . "$(dirname "$0")/steps.sh"
 
-open_slot && list_keys 1000 || exit
+open_slot && list_keys 50 || exit
 for key in "${keys[@]}"; do
     [ "$(at_source TYPE "$key")" = hash ] || continue
     at_source -D '' DUMP "$key" | at_target -x RESTORE-ASKING "$key" 0 && at_source DEL "$key" || exit

@@ -3,7 +3,7 @@
 # shellcheck source-path=SCRIPTDIR source=steps.sh
 . "$(dirname "$0")/steps.sh"
 
-open_slot && list_keys 1000 || exit
+open_slot && list_keys 50 || exit
 for key in "${keys[@]}"; do
     [ "$(at_source TYPE "$key")" = list ] || continue
     items=$(at_source --no-raw LRANGE "$key" 0 -1 | sed 's/^ *[0-9]*) //' | tr '\n' ' ')

@@ -20,10 +20,13 @@ list_keys() {
 
 migrate() { at_source MIGRATE "$SWEEP_TARGET_HOST" "$SWEEP_TARGET_PORT" "" 0 5000 KEYS "$@"; }
 
+# The batches grow, so that a few keys take two of them, and many keys take only a few more.
 move_keys() {
-    while list_keys 10; do
+    local count=10
+    while list_keys "$count"; do
         [ ${#keys[@]} -gt 0 ] || return 0
         migrate "${keys[@]}" || break
+        count=$((count * 2))
     done
     false
 }

@@ -70,20 +70,24 @@ pub(super) fn subjects(setting: &Setting<'_>) -> (Vec<Subject>, Vec<Subject>) {
 /// Returns each chosen command from each chosen start.
 fn beginnings(setting: &Setting<'_>) -> Vec<Case> {
     let chosen = &setting.options.starts;
-    let starts = Start::value_variants().iter().filter(|it| chosen.is_empty() || chosen.contains(it));
+    let is_implied = |it: &Start| *it == Start::CrowdedSlot && chosen.contains(&Start::Healthy);
+    let is_chosen = |it: &&Start| chosen.is_empty() || chosen.contains(it) || is_implied(it);
+    let starts = Start::value_variants().iter().filter(is_chosen);
     let of = |subject| starts.clone().map(move |&start| Case { subject, start, strike: None });
     subjects(setting).0.into_iter().flat_map(of).filter(|it| it.start.fits(it.subject, setting)).collect()
 }
 
 /// Whether each fault strikes at each point from this beginning.
 pub(super) fn is_enumerated(setting: &Setting<'_>, case: &Case) -> bool {
-    !setting.options.no_faults && (case.start == Start::Healthy || !setting.options.starts.is_empty())
+    let options = setting.options;
+    !options.no_faults && (case.start == Start::Healthy || options.starts.contains(&case.start))
 }
 
 /// Returns the sampled beginnings, each with numbers for its fault and its point.
 fn pairs(setting: &Setting<'_>) -> Vec<(Case, Random)> {
     let mut others = beginnings(setting);
-    others.retain(|it| !is_enumerated(setting, it) && !setting.options.no_faults);
+    let is_sampled = !setting.options.no_faults && setting.options.starts.is_empty();
+    others.retain(|it| is_sampled && !is_enumerated(setting, it));
     let mut pairs = Vec::new();
     for of_subject in others.chunk_by(|a, b| a.subject == b.subject) {
         let mut random = of_subject[0].random(setting.options.seed);

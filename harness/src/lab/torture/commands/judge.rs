@@ -279,7 +279,8 @@ fn judge_status(case: &Case, fault: Option<Fault>, seen: &Seen) -> Option<Verdic
             || fault == Some(Fault::Second) && case.subject.moves_slot();
         return failed(Failure::NotDone).filter(|_| !seen.is_done && !may_be_undone);
     }
-    let is_unusual = case.start != Start::Healthy || fault == Some(Fault::Killed);
+    let is_unusual =
+        !matches!(case.start, Start::Healthy | Start::CrowdedSlot) || fault == Some(Fault::Killed);
     let is_prudent = seen.may_refuse && is_unusual && seen.has_refused();
     // Only the status shows that these commands have finished.
     let needs_success = matches!(case.subject, Subject::Backup | Subject::Restore);

@@ -26,6 +26,8 @@ const TAGS: [&str; 4] = [CROWDED_TAG, "b", "c", "a"];
 const ELEMENTS_ABOVE_REPLY_LIMIT: usize = 12_500;
 /// Servers store no value of this number of elements compactly.
 const MANY_ELEMENTS: usize = 600;
+/// The number of further keys in a crowded slot. Programs usually move 10, 100 or 1,000 at a time.
+const CROWD: usize = 1500;
 /// The client's keys have this number of changes when the program begins.
 const FIRST_CHANGES: usize = 2;
 /// The client's pause while the program changes nothing.
@@ -72,6 +74,8 @@ pub(super) struct Losses {
 #[derive(Clone)]
 pub(super) struct Keys {
     all: Vec<(Key, Vec<Change>)>,
+    /// The position at which the further keys of a crowded slot begin.
+    crowd: usize,
     has_large_values: bool,
 }
 
@@ -96,12 +100,26 @@ impl Keys {
                 }
             }
         }
+        let crowd = all.len();
+        if case.start == Start::CrowdedSlot {
+            let key = |number| Key { number: number as u32, tag: TAGS[0], written: Written::Once };
+            all.extend((crowd..crowd + CROWD).map(|number| (key(number), vec![FIRST])));
+        }
         debug_assert_eq!(key_slot(TAGS[0].as_bytes()).index(), 0);
-        Self { all, has_large_values: case.start == Start::ReplyLimit }
+        Self { all, crowd, has_large_values: case.start == Start::ReplyLimit }
     }
 
     pub(super) fn fill(&self, nodes: &Nodes) -> io::Result<()> {
-        self.all.iter().try_for_each(|(key, _)| self.write(nodes, *key, 0))?;
+        let (few, crowd) = self.all.split_at(self.crowd);
+        few.iter().try_for_each(|(key, _)| self.write(nodes, *key, 0))?;
+        if !crowd.is_empty() {
+            // In one pipeline, the writes share their waits for the disk.
+            let writes = crowd.iter().filter_map(|(key, _)| self.entry(*key)).flat_map(|it| it.writes());
+            let (writes, mut owner) = (Vec::from_iter(writes), nodes.node(Role::Source).connect()?);
+            writes.iter().for_each(|words| owner.push(words));
+            owner.flush()?;
+            owner.read_all(writes.len())?.into_iter().try_for_each(|reply| reply.ok().map(drop))?;
+        }
         Self::touch_all(nodes)
     }
 
@@ -122,6 +140,7 @@ impl Keys {
     fn entry(&self, key: Key) -> Option<Entry> {
         let (number, kinds) = (key.number as usize, Kind::ALL.len());
         let (kind, elements) = match Kind::ALL[number % kinds] {
+            _ if number >= self.crowd => (Kind::String, 1),
             _ if self.has_large_values && number < 2 => (Kind::String, ELEMENTS_ABOVE_REPLY_LIMIT),
             kind if number / kinds == 1 && kind != Kind::Stream => (kind, MANY_ELEMENTS),
             kind => (kind, 3),
@@ -155,10 +174,10 @@ impl Keys {
         confirm(&mut connection)
     }
 
-    /// Moves half of the keys of the open slot 0 to the target.
+    /// Moves half of the keys of the open slot 0 to the target. The further keys of a crowded slot stay.
     pub(super) fn move_some(&self, nodes: &Nodes) -> io::Result<()> {
         let (host, port) = (nodes.host(Role::Target), nodes.port(Role::Target));
-        for (key, _) in self.all.iter().filter(|(key, _)| key.tag == TAGS[0]).step_by(2) {
+        for (key, _) in self.all[..self.crowd].iter().filter(|(key, _)| key.tag == TAGS[0]).step_by(2) {
             nodes.node(Role::Source).ask(&format!("MIGRATE {host} {port} {} 0 9000", key.name()))?;
         }
         Self::touch_all(nodes)
@@ -188,6 +207,15 @@ impl Keys {
         let mut losses = Losses::default();
         let mut client = nodes.client()?;
         for (key, changes) in &self.all {
+            // Each key of a slot that no node serves would take a time limit.
+            let is_down = losses
+                .harms
+                .last()
+                .is_some_and(|(last, harm)| last.number as usize >= self.crowd && *harm == Harm::Unreadable);
+            if is_down {
+                losses.harms.push((*key, Harm::Unreadable));
+                continue;
+            }
             let harm = self.examine(*key, changes, |words| match client.call(key.name().as_bytes(), words) {
                 // These errors describe the value.
                 Answer::Refused(e) if e.starts_with("WRONGTYPE") || e.starts_with("NOGROUP") => {
@@ -265,7 +293,8 @@ impl Keys {
 fn stored_names(node: &mut Connection) -> io::Result<Vec<String>> {
     node.push(&["KEYS", "*"]);
     for tag in TAGS {
-        node.push(&["CLUSTER", "GETKEYSINSLOT", &key_slot(tag.as_bytes()).index().to_string(), "1000"]);
+        let slot = key_slot(tag.as_bytes()).index().to_string();
+        node.push(&["CLUSTER", "GETKEYSINSLOT", &slot, &(2 * CROWD).to_string()]);
     }
     node.flush()?;
     let names = |reply| if let Value::Array(names) = reply { names } else { Vec::new() };

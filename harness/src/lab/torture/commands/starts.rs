@@ -39,6 +39,8 @@ const APPLICATION: &str = "app";
 pub(super) enum Start {
     /// Each node has an append-only file with `appendfsync always`.
     Healthy,
+    /// Slot 0 has more keys than a usual batch. `healthy` includes one run from this start.
+    CrowdedSlot,
     /// Each node has only a snapshot, which lacks the last writes.
     DefaultFiles,
     /// Nodes close a connection after one idle second, and the replies to changes are slow.
@@ -83,6 +85,7 @@ impl Start {
             Self::Healthy | Self::DefaultFiles | Self::IdleTimeout | Self::KeylessUser => true,
             // These repairs bring their own damage.
             _ if subject.heals() => false,
+            Self::CrowdedSlot => subject.handles_keys(),
             // This state lasts only because the master sends no dump, so no backup could end.
             Self::RestartedMaster if subject == Subject::Backup => false,
             Self::RecentJob if setting.jobs.is_none() => false,
@@ -105,6 +108,7 @@ impl Start {
         use Subject::{AddMaster, AddReplica, Backup, DelMaster, DelReplica, Failover, Reshard, Restore};
         match self {
             Self::Healthy
+            | Self::CrowdedSlot
             | Self::DefaultFiles
             | Self::IdleTimeout
             | Self::RestrictedUser

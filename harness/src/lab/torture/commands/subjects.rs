@@ -118,6 +118,13 @@ impl Subject {
         matches!(self, Self::Reshard | Self::ReshardAtomic | Self::Rebalance)
     }
 
+    /// Whether the program may move or copy keys in batches.
+    pub(super) fn handles_keys(self) -> bool {
+        self.moves_slot()
+            || self.repairs()
+            || matches!(self, Self::Replace | Self::Backup | Self::Restore | Self::Other)
+    }
+
     /// Whether it closes an open slot.
     pub(super) fn repairs(self) -> bool {
         matches!(self, Self::Fix | Self::PlanFix)
