@@ -40,11 +40,15 @@ pub(crate) fn read_pasted(path: &Path, max_bytes: usize) -> io::Result<String> {
     Ok(String::from_utf16_lossy(&Vec::from_iter(bytes.as_chunks().0.iter().copied().map(unit))))
 }
 
-fn read_bytes(path: &Path, max_bytes: usize) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    File::open(path)?.take((max_bytes as u64).saturating_add(1)).read_to_end(&mut bytes)?;
-    if bytes.len() > max_bytes {
-        return Err(refusal(format!("such a file has at most {max_bytes} bytes")));
+/// Reads a file of at most `max_bytes`. A longer one is not read, unless it does not show its length.
+pub(crate) fn read_bytes(path: &Path, max_bytes: usize) -> io::Result<Vec<u8>> {
+    let too_long = || refusal(format!("such a file has at most {max_bytes} bytes"));
+    let (file, mut bytes) = (File::open(path)?, Vec::new());
+    if file.metadata()?.len() > max_bytes as u64 {
+        return Err(too_long());
+    }
+    if file.take((max_bytes as u64).saturating_add(1)).read_to_end(&mut bytes)? > max_bytes {
+        return Err(too_long());
     }
     Ok(bytes)
 }

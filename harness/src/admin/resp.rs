@@ -69,6 +69,8 @@ pub struct Connection {
     out: Vec<u8>,
     /// How many more bytes the current reply may take.
     left: usize,
+    /// The limit of the current reply, in bytes.
+    limit: usize,
     /// The address of a server that was dialled without TLS, until its first reply.
     unproven: Option<SocketAddr>,
 }
@@ -76,9 +78,9 @@ pub struct Connection {
 /// Limits on the length of a line and of a bulk string, the depth of nested arrays, and the size of
 /// a reply. Sizes are in bytes.
 const MAX_LINE: usize = 64 << 10;
-const MAX_BULK: usize = 512 << 20;
+pub(crate) const MAX_BULK: usize = 512 << 20;
 const MAX_DEPTH: usize = 16;
-const MAX_REPLY: usize = 1 << 30;
+pub(crate) const MAX_REPLY: usize = 1 << 30;
 /// Time limit for opening a connection.
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 /// The memory that each element of a reply counts for, in addition to its text. On the wire an
@@ -122,7 +124,7 @@ impl Connection {
 
     fn new(connection: BlockingConnection, patience: Duration) -> io::Result<Self> {
         let stream = BufReader::with_capacity(64 << 10, Paced::new(connection));
-        let it = Self { stream, out: Vec::new(), left: 0, unproven: None };
+        let it = Self { stream, out: Vec::new(), left: 0, limit: 0, unproven: None };
         it.set_patience(patience)?;
         Ok(it)
     }
@@ -205,14 +207,30 @@ impl Connection {
 
     /// Reads the next reply.
     pub fn read(&mut self) -> io::Result<Value> {
-        self.left = MAX_REPLY;
+        self.read_within(MAX_REPLY)
+    }
+
+    /// Like [`Self::read`]. A reply of more bytes than `limit` is refused before they are read.
+    pub(crate) fn read_within(&mut self, limit: usize) -> io::Result<Value> {
+        (self.left, self.limit) = (limit, limit);
         self.value(0)
     }
 
     /// Reads the next `n` replies. Together they may be as large as one reply of [`Self::read`].
     pub fn read_all(&mut self, n: usize) -> io::Result<Vec<Value>> {
-        self.left = MAX_REPLY;
-        (0..n).map(|_| self.value(0)).collect()
+        self.read_each(std::iter::repeat_n(MAX_REPLY, n))
+    }
+
+    /// Like [`Self::read_all`], with a reply for each of these limits.
+    pub(crate) fn read_each(&mut self, limits: impl Iterator<Item = usize>) -> io::Result<Vec<Value>> {
+        let mut shared = MAX_REPLY;
+        limits
+            .map(|limit| {
+                let reply = self.read_within(limit.min(shared))?;
+                shared -= self.limit - self.left;
+                Ok(reply)
+            })
+            .collect()
     }
 
     fn value(&mut self, depth: usize) -> io::Result<Value> {
@@ -230,10 +248,12 @@ impl Connection {
             ":" => Ok(Value::Int(number()?)),
             "$" => match usize::try_from(number()?) {
                 Err(_) => Ok(Value::Nil),
-                Ok(len) if len > MAX_BULK => Err(bad("a bulk too long")),
+                Ok(len) if len > MAX_BULK => Err(too_long("a bulk", MAX_BULK)),
                 Ok(len) => {
                     self.spend(len)?;
                     let mut bytes = Vec::new();
+                    // A buffer that doubles could take twice the limit.
+                    bytes.try_reserve_exact(len + 2)?;
                     (&mut self.stream).take(len as u64 + 2).read_to_end(&mut bytes)?;
                     if bytes.len() != len + 2 {
                         return Err(io::ErrorKind::UnexpectedEof.into());
@@ -248,7 +268,7 @@ impl Connection {
             "*" if depth >= MAX_DEPTH => Err(bad("a reply nested too deep")),
             "*" => match usize::try_from(number()?) {
                 Err(_) => Ok(Value::Nil),
-                Ok(len) if len > self.left / ELEMENT => Err(bad("a reply too long")),
+                Ok(len) if len > self.left / ELEMENT => Err(too_long("a reply", self.limit)),
                 Ok(len) => {
                     (0..len).map(|_| self.value(depth + 1)).collect::<io::Result<_>>().map(Value::Array)
                 }
@@ -258,7 +278,7 @@ impl Connection {
     }
 
     fn spend(&mut self, bytes: usize) -> io::Result<()> {
-        self.left = self.left.checked_sub(bytes).ok_or_else(|| bad("a reply too long"))?;
+        self.left = self.left.checked_sub(bytes).ok_or_else(|| too_long("a reply", self.limit))?;
         Ok(())
     }
 
@@ -314,4 +334,9 @@ fn explain_end(error: io::Error, dialled: Option<SocketAddr>) -> io::Error {
 
 fn bad(what: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("the server sent {what}"))
+}
+
+fn too_long(what: &str, limit: usize) -> io::Error {
+    let text = format!("the server sent {what} too long: the limit is {limit} bytes");
+    io::Error::new(io::ErrorKind::FileTooLarge, text)
 }

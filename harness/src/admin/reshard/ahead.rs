@@ -9,6 +9,7 @@ use std::io;
 use slotproof_model::NodeId;
 
 use super::Operator;
+use super::limits::of_reply;
 use super::session::Session;
 use crate::admin::resp::{Connection, Value};
 
@@ -18,8 +19,8 @@ pub(super) const EPOCHS: [&str; 2] = ["CLUSTER", "INFO"];
 /// The requests of one connection whose replies no call has taken yet.
 #[derive(Debug, Default)]
 pub(super) struct Ahead {
-    /// The number of forgotten requests. Their replies come first.
-    forgotten: usize,
+    /// The limit of the reply to each forgotten request. These replies come first.
+    forgotten: Vec<usize>,
     unread: Vec<Vec<String>>,
     answered: Vec<(Vec<String>, Value)>,
 }
@@ -39,7 +40,7 @@ impl Ahead {
     }
 
     pub(super) fn is_waiting(&self) -> bool {
-        self.forgotten + self.unread.len() > 0
+        !self.forgotten.is_empty() || !self.unread.is_empty()
     }
 
     pub(super) fn awaits<A: AsRef<[u8]>>(&self, words: &[A]) -> bool {
@@ -52,8 +53,9 @@ impl Ahead {
 
     /// Reads all outstanding replies.
     pub(super) fn read(&mut self, connection: &mut Connection, session: &mut Session) -> io::Result<()> {
-        let replies = connection.read_all(self.forgotten + self.unread.len())?;
-        let wanted = replies.into_iter().skip(std::mem::take(&mut self.forgotten));
+        let unread = self.unread.iter().map(|words| of_reply(words));
+        let replies = connection.read_each(self.forgotten.iter().copied().chain(unread))?;
+        let wanted = replies.into_iter().skip(std::mem::take(&mut self.forgotten).len());
         for (words, reply) in self.unread.drain(..).zip(wanted) {
             session.record(&words, &reply);
             self.answered.push((words, reply));
@@ -68,7 +70,7 @@ impl Ahead {
 
     /// Forgets all requests, except for the answered ones with these words.
     pub(super) fn forget_but(&mut self, kept: &[&str]) {
-        self.forgotten += std::mem::take(&mut self.unread).len();
+        self.forgotten.extend(self.unread.drain(..).map(|words| of_reply(&words)));
         self.answered.retain(|(sent, _)| is_same(sent, kept));
     }
 

@@ -6,7 +6,7 @@ use std::io;
 
 use slotproof_model::rules::{Product, Version, parse_version};
 
-use super::limits::{MAX_FIELDS, MAX_TEXT};
+use super::limits::MAX_FIELDS;
 use crate::admin::reshard::{Peer, short};
 use crate::admin::resp::{Value, info_fields};
 
@@ -30,9 +30,6 @@ impl Info {
     /// Parses a reply.
     pub(crate) fn of(reply: &Value) -> Told<Self> {
         let text = match reply {
-            Value::Bulk(text) if text.len() > MAX_TEXT => {
-                return Err(format!("the reply has {} bytes, and the limit is {MAX_TEXT}", text.len()));
-            }
             Value::Bulk(text) => String::from_utf8_lossy(text),
             other => return Err(refusal(other)),
         };

@@ -1,7 +1,10 @@
 //! Limits on what nodes may say about a cluster. They are far above real use: a cluster is designed
-//! for 1000 nodes. A reply beyond them is refused before it is parsed.
+//! for 1000 nodes. A reply that is too long is refused before it is read, and others before they are parsed.
 
 use slotproof_model::SLOTS;
+
+use super::session::is_command;
+use crate::admin::resp::MAX_REPLY;
 
 /// The greatest number of nodes in one reply to CLUSTER NODES, and in all replies together.
 pub(crate) const MAX_NODES: usize = 4096;
@@ -12,14 +15,36 @@ pub(crate) const MAX_FIELDS: usize = 10_000;
 /// How often a reply to CLUSTER NODES may list each slot on average. A node lists it once.
 const MAX_LISTED: usize = 16;
 
+/// The greatest size of another reply that describes a server, in bytes. CLUSTER SLOTS has about half of
+/// it if each slot is a range of its own, with three nodes.
+const MAX_DESCRIPTION: usize = 64 << 20;
+
+/// The requests whose replies have at most [`MAX_TEXT`].
+const TEXTS: [&str; 3] = ["INFO", "CLUSTER|NODES", "CLUSTER|INFO"];
+/// The requests whose replies have no names of keys, values or code. CLUSTER GETKEYSINSLOT is an exception.
+const DESCRIPTIONS: [&str; 24] = [
+    "ACL", "ASKING", "AUTH", "BGSAVE", "CLUSTER", "COMMAND", "CONFIG", "DBSIZE", "HELLO", "LASTSAVE",
+    "MEMORY", "MIGRATE", "MODULE", "MULTI", "PING", "PTTL", "PUBLISH", "READONLY", "RESTORE", "ROLE",
+    "SELECT", "TIME", "TYPE", "WAIT",
+];
+
+/// Returns the greatest size of the reply to a request, in bytes.
+pub(super) fn of_reply<A: AsRef<[u8]>>(words: &[A]) -> usize {
+    let is = |name: &str| is_command(words, name);
+    if TEXTS.into_iter().any(is) {
+        MAX_TEXT
+    } else if DESCRIPTIONS.into_iter().any(is) && !is("CLUSTER|GETKEYSINSLOT") {
+        MAX_DESCRIPTION
+    } else {
+        MAX_REPLY
+    }
+}
+
 /// Checks the size of a reply to CLUSTER NODES.
 ///
 /// # Errors
 /// The limit that the reply exceeds, as a part of a sentence.
 pub(crate) fn check_view(text: &str) -> Result<(), String> {
-    if text.len() > MAX_TEXT {
-        return Err(format!("the reply has {} bytes, and the limit is {MAX_TEXT}", text.len()));
-    }
     let nodes = text.lines().count();
     if nodes > MAX_NODES {
         return Err(format!("the reply lists {nodes} nodes, and the limit is {MAX_NODES}"));

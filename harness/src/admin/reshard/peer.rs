@@ -8,13 +8,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::io;
+use std::io::{self, Write};
 use std::time::Duration;
 
 use slotproof_model::nodes_conf::{self, Loaded};
 use slotproof_model::{Slot, SlotSet, key_slot};
 
 use super::ahead::Ahead;
+use super::limits::of_reply;
 use super::lookout::Lookout;
 use super::session::{Session, is_repeatable};
 use crate::admin::resp::{Connection, SILENCE, Tls, Value, info_field};
@@ -273,8 +274,8 @@ impl Peer {
     fn send_once<A: AsRef<[u8]>>(&mut self, requests: &[&[A]]) -> io::Result<Vec<Value>> {
         let connection = self.connection()?;
         requests.iter().for_each(|words| connection.push(words));
-        let replies =
-            connection.flush().and_then(|()| connection.read_all(requests.len())).map_err(clarify)?;
+        let limits = requests.iter().map(|words| of_reply(words));
+        let replies = connection.flush().and_then(|()| connection.read_each(limits)).map_err(clarify)?;
         requests.iter().zip(&replies).for_each(|(words, reply)| self.session.record(words, reply));
         Ok(replies)
     }
@@ -576,7 +577,7 @@ impl Peer {
                 io::Error::other(Refused { message, reply: reply.clone() })
             }
             other => {
-                let said = format!("an answer that makes no sense: {}", short(&format!("{other:?}")));
+                let said = format!("an answer that makes no sense: {}", short(&beginning_of(other)));
                 self.wrong(&request, &said)
             }
         }
@@ -627,7 +628,9 @@ impl Peer {
         let login = self.access.login().map(|words| Vec::from_iter(words.into_iter().map(Vec::from)));
         for words in login.iter().chain(self.session.settings.values()) {
             let name = &words[..1];
-            let reply = connection.call(words).map_err(clarify);
+            connection.push(words);
+            let reply =
+                connection.flush().and_then(|()| connection.read_within(of_reply(words))).map_err(clarify);
             self.is_ok(name, &reply.map_err(|e| io::Error::new(e.kind(), self.wrong(&shown(name), &e)))?)?;
         }
         Ok(connection)
@@ -693,6 +696,14 @@ pub fn before_passwords<A: AsRef<[u8]>>(words: &[A]) -> usize {
         ["acl", "setuser", _, ..] => 3,
         _ => words.len(),
     }
+}
+
+/// Returns the first bytes of the description of a reply. All of it can be five times as large as the reply.
+fn beginning_of(reply: &Value) -> String {
+    let mut text = io::Cursor::new([0; 1024]);
+    // The error only says that the buffer is full.
+    let _ = write!(text, "{reply:?}");
+    String::from_utf8_lossy(&text.get_ref()[..text.position() as usize]).into()
 }
 
 /// Shortens a long text, and replaces control characters, which could affect a terminal.

@@ -100,7 +100,7 @@ pub(super) fn is_repeatable<A: AsRef<[u8]>>(words: &[A]) -> bool {
 }
 
 /// Whether a request begins with the parts of `name`, which has the form `CONFIG|GET`.
-fn is_command<A: AsRef<[u8]>>(words: &[A], name: &str) -> bool {
+pub(super) fn is_command<A: AsRef<[u8]>>(words: &[A], name: &str) -> bool {
     let mut rest = name.as_bytes();
     for word in words.iter().map(AsRef::as_ref) {
         match rest.split_at_checked(word.len()) {

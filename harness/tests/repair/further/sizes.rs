@@ -3,6 +3,8 @@
 use std::io;
 use std::net::TcpListener;
 
+use slotproof::admin::reshard::{Access, Peer};
+
 use super::{has, slotproof_says};
 use crate::support::script::{Heard, bulk, scripted};
 
@@ -34,6 +36,29 @@ fn replies_beyond_a_limit_are_refused() -> io::Result<()> {
             assert!(matches!(out.status.code(), Some(1 | 2)), "{}", out.text());
             has(&out, text);
         }
+    }
+    Ok(())
+}
+
+/// The node only announces the reply, so a tool that waits for the bytes names no limit.
+#[test]
+fn a_long_reply_is_refused_before_it_is_read() -> io::Result<()> {
+    for (request, header, limit) in [
+        ("CLUSTER NODES", "$9000000", 8 << 20),
+        ("INFO", "$9000000", 8 << 20),
+        ("CONFIG GET save", "*2\r\n$70000000", 64 << 20),
+        ("CLUSTER SLOTS", "*2000000", 64 << 20),
+        ("DUMP key", "$600000000", 512 << 20),
+    ] {
+        let listener = TcpListener::bind("127.0.0.1:0")?;
+        let port = listener.local_addr()?.port();
+        scripted(listener, 'N', &Heard::default(), move |_, _| format!("{header}\r\n"));
+        let mut peer = Peer::open("127.0.0.1", port, &Access::default())?;
+        let error = peer.call(&Vec::from_iter(request.split(' '))).expect_err(request).to_string();
+        assert!(
+            error.contains(request) && error.ends_with(&format!("the limit is {limit} bytes")),
+            "{error}"
+        );
     }
     Ok(())
 }

@@ -10,9 +10,14 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 use slotproof_model::NodeId;
 
+use crate::admin::resp::MAX_REPLY;
+use crate::input::read_bytes;
+
 const MAGIC: &[u8] = b"slotproof journal 1\n";
 /// This format has the number of a database before the rest. Keys of database 0 keep the first one.
 const MAGIC_WITH_DATABASE: &[u8] = b"slotproof journal 2\n";
+/// A journal has the values of one reply, and the names of their keys.
+const MAX_BYTES: usize = 2 * MAX_REPLY;
 const EXTENSION: &str = "journal";
 pub(super) const KEPT: &str = "kept";
 
@@ -103,7 +108,7 @@ impl Journal {
     }
 
     pub(super) fn load(path: &Path) -> io::Result<Self> {
-        let bytes = std::fs::read(path)?;
+        let bytes = read_bytes(path, MAX_BYTES)?;
         let read = match bytes.strip_prefix(MAGIC_WITH_DATABASE) {
             Some(rest) => postcard::from_bytes(rest).ok().map(|(database, it)| Self { database, ..it }),
             None => bytes.strip_prefix(MAGIC).and_then(|rest| postcard::from_bytes::<Self>(rest).ok()),
