@@ -5,6 +5,7 @@ mod connections;
 mod databases;
 mod former;
 mod pace;
+mod reads;
 
 use std::io;
 use std::ops::ControlFlow;

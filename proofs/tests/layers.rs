@@ -117,7 +117,7 @@ const PLANNER: Layers = Layers {
     folder: "admin/planner",
     order: "accepted < harmful < settings < server < snapshot < cluster < faults < strategy < request < words < cast < draft < crashes < trial < delays \
             < evidence < tried < stored < laboratory < theorem < exposure < notes < doubts < answer < risks < estimate < comparison < reads < report < summary < briefing < saved < part < remedy < study \
-            < preflight < unforwarded < handover < failover < members < slots < moves < replace < repair < effort < guard < mod",
+            < preflight < unforwarded < unmodified < handover < failover < members < slots < moves < replace < repair < effort < guard < mod",
     exceptions: &[],
 };
 

@@ -45,7 +45,7 @@ use slotproof_model::{Flags, NodeId, SLOTS, Slot};
 
 pub use self::gather::Gathered;
 pub(crate) use self::guard::agreement::CHANNEL as BARRIER_CHANNEL;
-pub(crate) use self::guard::{Kept, has_saved_journals};
+pub(crate) use self::guard::{Claim, Kept, has_saved_journals};
 pub(crate) use self::lookout::Lookout;
 pub use self::peer::before_passwords;
 pub use self::peer::{Access, Peer};
@@ -310,7 +310,7 @@ impl Operator {
         self.guard.forget_departed();
         let ended = self.until_done(it, keys, observer);
         self.guard.forget_departed();
-        self.note_rivals(it);
+        self.settle_claims(it);
         let ended = or_stopped(self.confirm_departure(it, ended.is_err(), observer).and(ended));
         ended.map_err(|e| io::Error::new(e.kind(), format!("moving slot {}: {e}", it.slot)))
     }
@@ -324,7 +324,12 @@ impl Operator {
         let mut last = String::new();
         for _ in 0..MAX_REPLACED {
             let now = self.as_it_is_now(it);
-            match self.follow(vec![now.clone()], keys, observer).inspect_err(|_| self.track_old_copies()) {
+            let followed = self.follow(vec![now.clone()], keys, observer);
+            if followed.is_err() {
+                self.save_claim(&now);
+                self.track_old_copies();
+            }
+            match followed {
                 Err(e) if is_stop(&e) || !self.finds_replacement_after(&e, &now, observer)? => return Err(e),
                 Err(e) => {
                     // A new master, or one that has restarted, may have old copies of moved keys.

@@ -60,32 +60,37 @@ fn with_reply_limit(limit: &str) -> io::Result<Stage> {
 
 #[test]
 #[ignore = "needs redis-server 7.0"]
-fn only_a_value_that_the_source_does_not_send_moves_without_the_journal() -> io::Result<()> {
-    for (limit, is_too_large) in [("normal 60kb 0 0", true), ("normal 400kb 0 0", false)] {
-        let stage = with_reply_limit(limit)?;
-        let out = done(&words(&stage.reshard("--no-plan")))?.text();
-        assert_eq!(out.contains("moved without a journal"), is_too_large, "{out}");
-        assert_eq!(stage.0.nodes[REPLICA].ask("DBSIZE")?, Value::Int(KEYS));
-    }
+fn a_value_that_the_source_does_not_send_stays_there() -> io::Result<()> {
+    let stage = with_reply_limit("normal 60kb 0 0")?;
+    let [source, target, replica] = [SOURCE, TARGET, REPLICA].map(|n| &stage.0.nodes[n]);
+    refused(&words(&stage.reshard("--no-plan")), "is too large for the journal");
+    assert_eq!([source.ask("DBSIZE")?, target.ask("DBSIZE")?], [KEYS, 0].map(Value::Int));
+    // This limit takes only a part of a batch.
+    source.connect()?.ask(&["CONFIG", "SET", "client-output-buffer-limit", "normal 400kb 0 0"])?;
+    done(&words(&stage.reshard("--no-plan")))?;
+    assert_eq!(replica.ask("DBSIZE")?, Value::Int(KEYS));
     Ok(())
 }
 
 #[test]
-#[ignore = "needs redis-server 7.0"]
-fn no_key_follows_one_without_a_journal_until_it_is_replicated() -> io::Result<()> {
-    let stage = with_reply_limit("normal 60kb 0 0")?;
-    let [source, target, replica] = [SOURCE, TARGET, REPLICA].map(|n| &stage.0.nodes[n]);
-    let mut operator = Operator::connect(&target.address(), &Access::default())?;
-    let mut is_open = false;
-    let mut observer = |_: &Move, step| {
-        if step == MoveStep::Migrating {
-            replica.ask("CLIENT PAUSE 600000 WRITE").expect("the replica stalls");
-            is_open = true;
-        }
-        if is_open && step == MoveStep::Waiting { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-    };
-    assert!(operator.bring(&[0], None, target.id()?.parse().expect("an id"), &mut observer)?.stopped);
-    assert_eq!([source.ask("DBSIZE")?, target.ask("DBSIZE")?], [KEYS - 1, 1].map(Value::Int));
+#[ignore = "needs Redis 8.8"]
+fn no_slot_opens_if_a_value_is_too_large_for_the_journal() -> io::Result<()> {
+    let stage = Stage::new(&redis_8(), TARGET)?;
+    let [source, replica] = [SOURCE, REPLICA].map(|n| &stage.0.nodes[n]);
+    source.ask("SETRANGE {06S}0 4000000 x")?;
+    source.ask("CONFIG SET rdbcompression no")?;
+    let line = stage.reshard(&format!("--accept-crashes --plan-time {PLAN_LIMIT}"));
+    for (of_client, of_all) in [("normal 0 0 0", "1mb"), ("normal 1mb 0 0", "0")] {
+        let words_of_limits = ["client-output-buffer-limit", of_client, "maxmemory-clients", of_all];
+        source.connect()?.ask(&[&["CONFIG", "SET"][..], &words_of_limits].concat())?;
+        refused(&words(&line), "the key \"{06S}0\" is too large for the journal");
+        assert!(!shows(source, "CLUSTER NODES", "->-")?, "{of_client}, {of_all}");
+        assert_eq!(source.ask("DBSIZE")?, Value::Int(KEYS));
+    }
+    // The dump counts, and not the memory of the value.
+    source.ask("CONFIG SET rdbcompression yes")?;
+    done(&words(&line))?;
+    assert_eq!(replica.ask("DBSIZE")?, Value::Int(KEYS));
     Ok(())
 }
 

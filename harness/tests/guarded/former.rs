@@ -5,9 +5,10 @@ use std::ops::ControlFlow;
 
 use slotproof::admin::reshard::{Access, Move, MoveStep, Operator};
 use slotproof::lab::cluster::{Cluster, Node, Program};
+use slotproof::lab::tools::run;
 
 use super::{REPLICA, SOURCE, Stage, TARGET, shows, words};
-use crate::support::{done, redis_8, valkey};
+use crate::support::{LIMIT, done, redis_8, tool, valkey};
 
 const THIRD: usize = 2;
 const OPTIONS: [&str; 4] = ["--cluster-replica-no-failover", "yes", "--cluster-node-timeout", "5000"];
@@ -57,9 +58,18 @@ fn no_further_slot_moves_while_a_former_target_can_take_its_shard_back() -> io::
         let mut stage = Stage::with(&program, TARGET, &OPTIONS)?;
         let error = move_and_replace(&mut stage, has_gap).expect_err("a stop").to_string();
         let (_, removal) = error.split_once("Keep that node down, and run slotproof cluster ").expect(&error);
+        let [from, to] = [SOURCE, REPLICA].map(|n| stage.0.nodes[n].address());
+        let former = stage.0.nodes[TARGET].address();
+        let warning = format!("{former} was replaced while it took a slot");
+        for later in [
+            format!("plan reshard {from} --to {to} --ranges 0"),
+            format!("cluster reshard {from} --to {to} --ranges 0 --yes --no-plan"),
+        ] {
+            let out = run(&tool().to_string_lossy(), &words(&later), "", LIMIT)?;
+            assert!(!out.status.success() && out.text().contains(&warning), "{}", out.text());
+        }
         stage.has_all_keys(SOURCE)?;
         done(&words(removal))?;
-        let [from, to] = [SOURCE, REPLICA].map(|n| stage.0.nodes[n].address());
         done(&words(&format!("reshard {from} --to {to} --ranges 0 --yes --no-plan")))?;
         stage.has_all_keys(REPLICA)?;
     }
@@ -72,4 +82,17 @@ fn a_move_goes_on_if_the_last_epoch_of_a_former_target_is_known() -> io::Result<
     let mut stage = Stage::with(&redis_8(), TARGET, &OPTIONS)?;
     move_and_replace(&mut stage, false)?;
     stage.has_all_keys(REPLICA)
+}
+
+#[test]
+#[ignore = "needs Redis 8.8"]
+fn a_later_operator_waits_for_a_former_target() -> io::Result<()> {
+    let mut stage = Stage::with(&redis_8(), TARGET, &OPTIONS)?;
+    move_and_replace(&mut stage, true).expect_err("a stop");
+    let source = &stage.0.nodes[SOURCE];
+    let mut later = Operator::connect(&source.address(), &Access::default())?;
+    let to = stage.0.nodes[REPLICA].id()?.parse().expect("an id");
+    let error = later.bring(&[0], None, to, &mut |_, _| ControlFlow::Continue(())).expect_err("a stop");
+    assert!(error.to_string().contains("Keep that node down"), "{error}");
+    stage.has_all_keys(SOURCE)
 }

@@ -17,6 +17,9 @@ const RELEASED: &str = "--commands create,add-master,add-replica,del-replica,del
 const HARMLESS: &str = "clean, with status 0";
 /// This tool takes no move back while clients use its keys.
 const LEFT_OPEN: &str = "fix, full-node: clean, with an error";
+/// The releases move a value that no journal has, which a failover can lose. This tool stops before it.
+const WITHOUT_JOURNAL: [&str; 4] =
+    ["reshard, reply-limit", "rebalance, reply-limit", "fix, reply-limit", "plan-fix, reply-limit"];
 
 /// Returns the outcome of each run of one build.
 fn outcomes(server: &Program, cases: &str, build: &str) -> io::Result<BTreeMap<String, String>> {
@@ -68,6 +71,10 @@ fn compare_with(variable: &str) -> io::Result<()> {
     let mut failures = new_failures(&server, RELEASED, &release, &tool().to_string_lossy())?;
     if failures.iter().any(|it| it == LEFT_OPEN) && undoes_a_deletion(&release)? {
         failures.retain(|it| it != LEFT_OPEN);
+    }
+    if !matches!(server, Program::Slotproof(..)) {
+        let is_meant = |it: &String| WITHOUT_JOURNAL.iter().any(|case| it.starts_with(case));
+        failures.retain(|it| it.contains("FAILED") || !is_meant(it));
     }
     assert!(failures.is_empty(), "{release} does these without harm on {server:?}: {failures:#?}");
     Ok(())

@@ -376,13 +376,15 @@ fn put_in_order(
     }
 }
 
-/// Restores the keys that an earlier guarded move has left in its journal. Returns whether there were any.
+/// Warns of the targets that were replaced in an earlier guarded move, and restores the keys that it has
+/// left in its journal. Returns whether there were any such keys.
 pub(super) fn resume_journals(
     console: &mut dyn Console,
     survey: &Survey,
     may_lag: bool,
     doubts: &mut Vec<String>,
 ) -> io::Result<bool> {
+    planner::replaced_targets(survey).iter().for_each(|text| console.warn(format_args!("{text}.")));
     if !has_saved_journals() {
         return Ok(false);
     }

@@ -99,8 +99,9 @@ fn plain_risk(tried: &Tried) -> String {
 }
 
 /// Returns the lines before the question of a move that has no plan.
-pub(super) fn without_plan(removable: &[Removable]) -> Vec<Event> {
-    let mut lines = fitted(&[], &advice(removable.iter(), false), MAX_LINES - 1);
+pub(super) fn without_plan(warning: Option<&str>, removable: &[Removable]) -> Vec<Event> {
+    let warning = warning.map(|text| Event::warning(format!("{text}.")));
+    let mut lines = fitted(warning.as_slice(), &advice(removable.iter(), false), MAX_LINES - 1);
     lines.push(Event::note("Remaining risk: not known, because the move is not checked."));
     lines
 }

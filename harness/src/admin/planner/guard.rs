@@ -40,7 +40,8 @@ pub(crate) fn choose(
         PlanFirst::Nothing => {
             return match Moves::read(survey, moves, Tool::Slotproof, terms) {
                 Ok((moves, _)) => {
-                    briefing::without_plan(&moves.removable()).iter().for_each(|event| console.event(event));
+                    let events = briefing::without_plan(moves.reads.as_deref(), &moves.removable());
+                    events.iter().for_each(|event| console.event(event));
                     Ok(Choice { atomic: moves.without_plan(survey)?, ..Choice::default() })
                 }
                 // A node that does not show its version may lack the atomic migration.

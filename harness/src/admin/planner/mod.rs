@@ -55,6 +55,7 @@ mod theorem;
 mod trial;
 mod tried;
 mod unforwarded;
+mod unmodified;
 mod words;
 
 use std::io;
@@ -93,6 +94,7 @@ pub use snapshot::{Node, Snapshot};
 pub use strategy::{By, Strategy, Tool};
 pub use theorem::{Assumption, Theorem};
 pub use tried::{Cause, Finding, Harm, Tried};
+pub(crate) use unmodified::replaced_targets;
 
 // The released path.
 pub use crate::admin::operate::carry_out;
@@ -323,7 +325,8 @@ fn plan_moves(
 fn in_order(survey: &Survey, health: &Health) -> io::Result<()> {
     let entry = &survey.entry;
     if let Some(absent) = survey.absent.iter().find(|a| a.is_master) {
-        return Err(io::Error::other(format!("a master does not answer: {}", absent.why)));
+        let warnings = String::from_iter(replaced_targets(survey).iter().map(|text| format!("\n{text}")));
+        return Err(io::Error::other(format!("a master does not answer: {}{warnings}", absent.why)));
     }
     if health.is_good() {
         return Ok(());

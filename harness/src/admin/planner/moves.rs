@@ -22,6 +22,7 @@ use super::strategy::{Strategy, Tool};
 use super::tried::{Harm, Tried};
 use super::{
     Answer, Evidence, Faults, Limits, Part, Way, doubts, handover, preflight, slots, study, unforwarded,
+    unmodified,
 };
 use crate::admin::manager::{Survey, jobs};
 use crate::admin::observe::Reading;
@@ -53,6 +54,8 @@ pub(super) struct Moves<'a> {
     before_search: Option<BeforeSearch<'a>>,
     /// The risks to accept, if the slots can move in spite of all obstacles.
     to_pass: Option<AcceptedRisks>,
+    /// The warning that clients read at replicas. A move without a plan has it too.
+    pub(super) reads: Option<String>,
 }
 
 impl<'a> Moves<'a> {
@@ -69,7 +72,9 @@ impl<'a> Moves<'a> {
         let (mut cluster, facts) = Cluster::read(survey)?;
         let mut notes = doubts::notes(&cluster, &facts);
         doubts::assume_silent_replicas_run(&mut cluster, &mut notes);
-        Ok((Self::new(survey, (cluster, notes), moves, tool, terms)?, facts))
+        let reads = unmodified::reads_at_replicas(survey, &cluster, moves)?;
+        notes.warnings.splice(..0, reads.clone());
+        Ok((Self { reads, ..Self::new(survey, (cluster, notes), moves, tool, terms)? }, facts))
     }
 
     /// Like [`Self::read`], for nodes that have been read.
@@ -124,6 +129,7 @@ impl<'a> Moves<'a> {
             notes,
             before_search: None,
             to_pass: None,
+            reads: None,
         })
     }
 
@@ -229,6 +235,12 @@ impl<'a> Moves<'a> {
         checked.targets_were_empty &= !self.terms.accepted.has(Risk::Data);
         self.to_pass = AcceptedRisks::to_pass(&ready);
         preflight::note(ready, self.atomic == Ok(Atomic::HandOver), &mut self.notes, &mut by_way);
+        let may_move = self.notes.obstacles.is_empty() && by_way.key_by_key.obstacles.is_empty();
+        if may_move && self.is_guarded() && self.wanted != Strategy::Atomic {
+            // The atomic migration is no substitute here, because it has no journal at all.
+            self.notes.obstacles = unmodified::oversized_values(survey, self.moves, &checked)?;
+            self.to_pass = self.to_pass.filter(|_| self.notes.obstacles.is_empty());
+        }
         let (report, atomic) = self.explore(&by_way, limits)?;
         Ok((report, Choice { atomic, checked }))
     }

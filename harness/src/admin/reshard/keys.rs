@@ -11,6 +11,7 @@ use slotproof_model::recipe::broken::BrokenBatch;
 use super::ahead::EPOCHS;
 use super::compare::{Compared, compare};
 use super::confirm::{RETRY_PAUSE, Retries, TARGET_REPLIED, lacks_replica};
+use super::guard::OVERSIZED;
 use super::peer::{Peer, error_reply, short};
 use super::waits::pause;
 use super::{Lookout, Move, MoveStep, Observer, Operator, Route};
@@ -284,6 +285,7 @@ impl Operator {
             (Ok(Value::Error(e)), _) if e.starts_with("IOERR") || e.contains("BUSYKEY") => {
                 self.guard.note_broken(it, BrokenBatch::failed(keys, before));
             }
+            (Err(e), _) if e.kind() == OVERSIZED => {}
             (Err(_), _) => self.guard.note_broken(it, BrokenBatch::unanswered(keys, before)),
             _ => {}
         }
@@ -301,7 +303,7 @@ impl Operator {
     }
 
     /// Returns 0 for keys that were measured and are small. Others take at most the memory of the source.
-    fn large_bytes(&self, it: &Move, keys: &[Vec<u8>]) -> u64 {
+    pub(super) fn large_bytes(&self, it: &Move, keys: &[Vec<u8>]) -> u64 {
         let large = self.checked.large_keys.lock();
         let are_small = self.checked.bytes.is_some() && !keys.iter().any(|key| large.contains(key));
         if are_small { 0 } else { self.guard.memory.get(&it.from).copied().unwrap_or(u64::MAX) }

@@ -2,7 +2,7 @@
 //! the source, and no client has to be paused.
 //!
 //! The keys leave even if the reply with their values is lost. So a source that limits its replies
-//! first has to send the values alone, and a value that it does not send moves without the journal. After
+//! first has to send the values alone, and a value that it does not send stays (`oversized`). After
 //! any other lost reply they are read from the target.
 //!
 //! A full master of Redis 7.0 or 7.2 refuses each transaction. It gets the same requests without one, and
@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use super::journal::{Entry, Journal, directory, now_ms};
 use super::replicas::Position;
 use crate::admin::observe::probes;
-use crate::admin::reshard::peer::{CLOSED, short};
+use crate::admin::reshard::peer::CLOSED;
 use crate::admin::reshard::route::{migrate_time, migrate_words};
 use crate::admin::reshard::{Move, Observer, Operator, Peer, Route};
 use crate::admin::resp::Value;
@@ -80,10 +80,7 @@ impl Operator {
         for _ in 0..=keys.len() {
             // The source has to list its keys again after each part of a divided batch.
             self.forget_ahead();
-            if !self.fits_one_reply(it, &keys)? {
-                if let [key] = &keys[..] {
-                    return self.migrate_without_journal(it, (route, option), key, observer);
-                }
+            if !self.fits_journal(it, &keys)? {
                 let (first, second) = keys.split_at(keys.len() / 2);
                 self.pace.shrink_to(first.len());
                 return match self.migrate_with_journal(it, (route, option), first, observer)? {
@@ -134,56 +131,6 @@ impl Operator {
             }
         }
         Err(self.master(&it.from)?.wrong("EXEC", &"it is redirected again and again"))
-    }
-
-    /// Whether the source sends the values of these keys in one reply.
-    fn fits_one_reply(&mut self, it: &Move, keys: &[Vec<u8>]) -> io::Result<bool> {
-        if !self.guard.limits_replies.contains_key(&it.from) {
-            let limits = self.master(&it.from)?.directive("client-output-buffer-limit")?;
-            self.guard.limits_replies.insert(it.from, limits.is_none_or(|it| !it.starts_with("normal 0 0 ")));
-        }
-        if !self.guard.limits_replies[&it.from] {
-            return Ok(true);
-        }
-        let source = self.master(&it.from)?;
-        let reads = ["DUMP", "PTTL", "PTTL"].into_iter().flat_map(|command| for_each(command, keys));
-        let requests = [vec![b"MULTI".to_vec()]].into_iter().chain(reads).chain([vec![b"EXEC".to_vec()]]);
-        let process = source.run_id()?;
-        let Err(error) = source.call_all(&Vec::from_iter(requests)) else { return Ok(true) };
-        if error.kind() != CLOSED || source.run_id()? != process {
-            source.disconnect();
-            return Err(error);
-        }
-        Ok(false)
-    }
-
-    /// Moves a key whose value the source does not send, and returns when the replicas of the target have it.
-    fn migrate_without_journal(
-        &mut self,
-        it: &Move,
-        (route, option): (&Route, Option<&str>),
-        key: &Vec<u8>,
-        observer: Observer<'_>,
-    ) -> io::Result<Value> {
-        let (login, timeout_ms) = (self.access.clone(), self.migrate_timeout_ms);
-        let source = self.master(&it.from)?;
-        let (address, name) = (source.address(), short(&key.escape_ascii().to_string()));
-        let reply = source.migrate(route, &login, timeout_ms, option, std::slice::from_ref(key));
-        if matches!(&reply, Ok(Value::Error(_))) {
-            return reply;
-        }
-        self.guard.warn(format!(
-            "Values above the client-output-buffer-limit of {address} moved without a journal, one at a time"
-        ));
-        self.forget_ahead();
-        self.wait_for_all_replicas(it.to, it, observer).inspect_err(|_| {
-            self.guard.doubts.push(format!(
-                "Slot {} may lack the key \"{name}\". It was too large for the journal, and no replica has \
-                 confirmed it, so only the target of the move may have a copy",
-                it.slot
-            ));
-        })?;
-        reply
     }
 
     /// Adds keys to the journal, in place of older values of them.
@@ -298,10 +245,6 @@ fn departed(keys: &[Vec<u8>], mut payloads: Vec<Value>) -> (Value, Vec<Entry>) {
         entries.extend(entry(key, payload, &life).filter(|_| after == NO_KEY || lacks_key(&after)));
     }
     (reply, entries)
-}
-
-fn for_each(command: &'static str, keys: &[Vec<u8>]) -> impl Iterator<Item = Vec<Vec<u8>>> {
-    keys.iter().map(move |key| vec![command.into(), key.clone()])
 }
 
 /// Returns the entry for the replies to DUMP and PTTL, if the key exists.

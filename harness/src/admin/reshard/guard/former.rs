@@ -1,12 +1,14 @@
 //! Moves no further key while a former target is away that can take its shard back. A node of Valkey does that
 //! with an open import (`docs/findings/old-target-returns`), and any node with an epoch that nobody has heard of.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::time::Instant;
 
 use slotproof_model::recipe::{SlotMove, Wait};
-use slotproof_model::{NodeId, Saved, Slot};
+use slotproof_model::{NodeId, Saved, SavedNode, Slot};
 
+use super::{Claim, Guard};
 use crate::admin::reshard::confirm::RETRY_PAUSE;
 use crate::admin::reshard::waits::pause;
 use crate::admin::reshard::{Move, Observer, Operator};
@@ -20,37 +22,92 @@ impl Operator {
         self.guard.gives_up_absent = true;
     }
 
-    /// Returns the targets that were replaced while they took a slot.
-    fn replaced_claimants(&self) -> Vec<NodeId> {
-        self.guard.claimants.iter().copied().filter(|id| self.replaced.contains_key(id)).collect()
+    /// Tells later runs of a target whose step has failed while it took a slot. This run may be killed
+    /// before it knows whether a replica replaces that target.
+    pub(in crate::admin::reshard) fn save_claim(&mut self, it: &Move) {
+        if !self.guard.claimants.contains(&it.to) || self.guard.claims.contains_key(&it.to) {
+            return;
+        }
+        match Claim::save(it.to, it.slot, self.target_shard(it)) {
+            Ok(claim) => drop(self.guard.claims.insert(it.to, claim)),
+            Err(e) => self.guard.warn(format!(
+                "No later run will know that the target has failed while it took slot {} ({}). Set XDG_STATE_HOME \
+                 to a directory for that",
+                it.slot,
+                e.kind()
+            )),
+        }
+    }
+
+    /// Reads what earlier runs have saved about this cluster. `view` is that of the target.
+    pub(super) fn recall_claims(&mut self, it: &Move, view: &Saved) -> io::Result<()> {
+        if self.guard.recalled.is_some() {
+            return Ok(());
+        }
+        let node = |id: &NodeId| view.nodes.iter().find(|node| node.id == *id);
+        let mut recalled = BTreeMap::new();
+        for claim in Claim::all() {
+            let former = claim.target;
+            let is_away = |node: &SavedNode| node.master.is_none() && !self.masters.contains_key(&former);
+            if node(&former).is_some_and(is_away) {
+                // Without a known successor, no epoch clears the former target.
+                let successor = claim.replicas().iter().copied().find(|id| self.masters.contains_key(id));
+                // Its successor most likely runs the same server.
+                let alike = successor.unwrap_or(it.to);
+                self.guards(&Move { slot: it.slot, from: alike, to: alike })?;
+                let rules = self.guard.unmodified[&alike].or(self.guard.unmodified[&it.to]);
+                self.guard.unmodified.insert(former, rules);
+                recalled.insert(former, successor.unwrap_or(former));
+                self.guard.claims.insert(former, claim);
+            } else if node(&former).is_some() || claim.replicas().iter().any(|id| node(id).is_some()) {
+                claim.discard();
+            }
+        }
+        self.guard.recalled = Some(recalled);
+        Ok(())
+    }
+
+    /// Returns the targets that were replaced while they took a slot, each with its successor.
+    fn replaced_claimants(&self) -> Vec<(NodeId, NodeId)> {
+        let own = self.guard.claimants.iter().filter(|id| self.replaced.contains_key(id));
+        let recalled = self.guard.recalled.iter().flatten().map(|(&former, &successor)| (former, successor));
+        own.map(|&id| (id, self.successor(id))).chain(recalled).collect()
     }
 
     /// Adds these targets to a recipe.
     pub(super) fn after_claims(&self, recipe: SlotMove, view: &Saved) -> SlotMove {
-        self.replaced_claimants().into_iter().fold(recipe, |recipe, id| {
+        self.replaced_claimants().into_iter().fold(recipe, |recipe, (id, successor)| {
             match self.guard.unmodified.get(&id) {
-                Some(Some(rules)) => recipe.after_claim(id, self.successor(id), view, rules),
+                Some(Some(rules)) => recipe.after_claim(id, successor, view, rules),
                 _ => recipe,
             }
         })
     }
 
+    /// Keeps only the files of those targets that can still take their shards back, or have not finished.
+    pub(in crate::admin::reshard) fn settle_claims(&mut self, it: &Move) {
+        self.note_rivals(it);
+        let Guard { claims, claimants, recalled, .. } = &mut self.guard;
+        let is_open = |id: &NodeId| claimants.contains(id) || recalled.iter().any(|all| all.contains_key(id));
+        let (open, settled) = std::mem::take(claims).into_iter().partition(|(id, _)| is_open(id));
+        *claims = open;
+        BTreeMap::into_values(settled).for_each(Claim::discard);
+    }
+
     /// Tells the user of each such target that can take its shard back. This slot may be the last one.
     /// The others are dropped: the epoch of the election, which clears them, is gone once the successor takes another.
-    pub(in crate::admin::reshard) fn note_rivals(&mut self, it: &Move) {
-        let Some(&first) = self.replaced_claimants().first() else { return };
+    fn note_rivals(&mut self, it: &Move) {
+        let Some(&(first, _)) = self.replaced_claimants().first() else { return };
         let Ok((view, entry)) = self.ask_another(&first, |it| Ok((it.view()?.saved, it.address()))) else {
             return;
         };
         let waits = self.after_claims(SlotMove::new(it.from, it.to).guarded([]), &view).preparation();
         let is_rival = |id| waits.contains(&Wait::Demoted(id));
         self.guard.claimants.retain(|&id| !self.replaced.contains_key(&id) || is_rival(id));
+        self.guard.recalled.iter_mut().for_each(|all| all.retain(|&id, _| is_rival(id)));
         for node in view.nodes.iter().filter(|node| is_rival(node.id)) {
-            self.guard.warn(format!(
-                "{}:{} was replaced while it took a slot. If it starts again, it can take its shard back with \
-                 old data. Unless it is a replica by now, keep it down, and run slotproof cluster del-node {entry} {}",
-                node.address.ip, node.address.port, node.id
-            ));
+            let address = format!("{}:{}", node.address.ip, node.address.port);
+            self.guard.warn(Claim::warning(node.id, &address, &entry));
         }
     }
 

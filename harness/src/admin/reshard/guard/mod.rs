@@ -4,10 +4,12 @@
 pub(super) mod agreement;
 mod batch;
 mod broken;
+mod claim;
 mod former;
 mod journal;
 mod kept;
 mod old_copies;
+mod oversized;
 mod recovery;
 mod replicas;
 mod restarts;
@@ -29,9 +31,11 @@ use super::waits::is_stop;
 use super::{Access, MAX_REPLACED, Move, Observer, Operator, Peer};
 use crate::admin::observe::Reading;
 use crate::admin::resp::Value;
+pub(crate) use claim::Claim;
 use journal::Journal;
 pub(crate) use journal::has_saved_journals;
 pub(crate) use kept::Kept;
+pub(super) use oversized::OVERSIZED;
 
 /// The time limit for the reply of a node that is only watched.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
@@ -43,8 +47,7 @@ pub(super) struct Guard {
     unmodified: BTreeMap<NodeId, Option<Rules>>,
     /// The process that each of these masters had when it was first asked.
     processes: BTreeMap<NodeId, restarts::Process>,
-    /// Whether each source may close a connection because of a large reply.
-    limits_replies: BTreeMap<NodeId, bool>,
+    reply_limits: BTreeMap<NodeId, oversized::ReplyLimits>,
     /// The masters that had a limit on their memory when they were first asked.
     limited: BTreeSet<NodeId>,
     /// The bytes that each master used then.
@@ -54,6 +57,10 @@ pub(super) struct Guard {
     gives_up_absent: bool,
     /// The targets that were told to take a slot, and whose replicas may not know the result.
     pub(super) claimants: BTreeSet<NodeId>,
+    /// The files that tell later runs of such targets.
+    claims: BTreeMap<NodeId, Claim>,
+    /// The replaced targets that earlier runs have told of, each with its successor. `None` until they are read.
+    recalled: Option<BTreeMap<NodeId, NodeId>>,
     /// Connections to the nodes that are watched.
     pub(super) watched: BTreeMap<NodeId, Peer>,
     /// The last move, if the barrier after it has not been passed.
@@ -203,6 +210,7 @@ impl Operator {
             let former = recipe.former_targets(Slot::new(it.slot), &view, &present);
             recipe = recipe.after_targets(former, rules);
         }
+        self.recall_claims(it, &view)?;
         recipe = self.after_claims(recipe, &view);
         let nodes = view.nodes;
         self.guard.followed.extend(nodes.iter().filter_map(|node| Some((node.id, node.master?))));
@@ -260,6 +268,7 @@ impl Operator {
             self.wait(it, barrier, observer)?;
             self.refuse_restarted(&[it.from, it.to])?;
         }
+        self.refuse_oversized(it)?;
         self.guard.unsettled = Some(it.clone());
         recipe.preparation().into_iter().try_for_each(|wait| self.wait(it, wait, observer))?;
         self.guard.prepared = Some((it.clone(), recipe));
