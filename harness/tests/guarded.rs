@@ -3,6 +3,7 @@
 mod broken;
 mod connections;
 mod databases;
+mod files;
 mod former;
 mod pace;
 mod reads;
@@ -291,7 +292,10 @@ fn a_missing_right_switches_no_guard_off_in_silence() -> io::Result<()> {
         assert!(out.stderr.contains("this change has not begun"), "{}", out.text());
     }
     allow("-publish")?;
-    says(&done(&words(&line))?, &["Grant +publish"]);
+    let planned = stage.reshard(&format!("--accept-crashes --plan-time {PLAN_LIMIT}"));
+    says(&refused(&words(&planned), "Grant +publish"), &["no slot is open"]);
+    stage.has_all_keys(SOURCE)?;
+    says(&done(&words(&format!("{planned} --accept-risk unchecked")))?, &["Grant +publish"]);
     allow("-cluster|setslot")?;
     says(
         &done(&words(&line.replace("--ranges 0", "--ranges 1")))?,

@@ -158,6 +158,8 @@ pub struct Operator {
     pub migrate_timeout_ms: u64,
     /// Whether a key at the target may be replaced if it has a different value there.
     pub replace: bool,
+    /// Whether a guarded move goes on if a node forbids the messages of its barrier.
+    pub accepts_unchecked: bool,
 }
 
 /// Finishes open slots. Then moves those of `slots` that `to` does not own, or only those of them
@@ -234,6 +236,7 @@ impl Operator {
             max_rate: None,
             migrate_timeout_ms: 5000,
             replace: false,
+            accepts_unchecked: false,
         }
     }
 

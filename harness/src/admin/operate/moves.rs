@@ -18,8 +18,9 @@ use crate::admin::manager::choose::{self, all_sources, master, number, taken, un
 use crate::admin::manager::health::report;
 use crate::admin::manager::shell::quote;
 use crate::admin::manager::{
-    Console, Health, MAX_LISTED_SLOTS, Member, MoveOptions, OpenSlot, Progress, Rebalance, Reshard, Survey,
-    accepted, before_first_slot, counted, failed, is_doubt, jobs, ranges_text, set_of, wait_for_agreement,
+    Console, Health, MAX_LISTED_SLOTS, Member, MoveOptions, OpenSlot, PlanFirst, Progress, Rebalance,
+    Reshard, Survey, accepted, before_first_slot, counted, failed, is_doubt, jobs, ranges_text, set_of,
+    wait_for_agreement,
 };
 use crate::admin::observe::Reading;
 use crate::admin::planner::{self, Choice, MoveTerms, Strategy};
@@ -427,6 +428,7 @@ fn move_keys(
     let mut operator = operator(survey, &options.moves)?;
     operator.checked = checked;
     operator.max_rate = options.max_rate;
+    operator.accepts_unchecked |= options.accepted.has_unchecked();
     let planned: BTreeMap<u16, &Move> = plan.iter().map(|it| (it.slot, it)).collect();
     // The slots that were begun and are not done.
     let mut begun: BTreeMap<u16, Told> = BTreeMap::new();
@@ -517,6 +519,7 @@ pub(super) fn operator(survey: &Survey, how: &MoveOptions) -> io::Result<Operato
     operator.batch = how.pipeline;
     operator.migrate_timeout_ms = how.timeout_ms;
     operator.replace = how.replace;
+    operator.accepts_unchecked = how.plan_first == PlanFirst::Nothing;
     Ok(operator)
 }
 

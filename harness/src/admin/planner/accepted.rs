@@ -67,6 +67,10 @@ impl AcceptedRisks {
         Self(self.0 | 1 << risk as u16)
     }
 
+    pub(crate) fn has_unchecked(self) -> bool {
+        self.has(Risk::Unchecked)
+    }
+
     pub(super) fn has(self, risk: Risk) -> bool {
         self.with(risk) == self
     }

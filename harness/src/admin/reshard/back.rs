@@ -10,6 +10,7 @@ use slotproof_model::recipe::{Settlement, Stage, Step};
 use super::confirm::is_unconfirmed;
 use super::follow::unknown;
 use super::gather::settle;
+use super::guard::NO_JOURNAL;
 use super::keys::MAX_SAME;
 use super::waits::{or_stopped, tell};
 use super::{Gathered, Keep, Move, MoveStep, Observer, Operator, short};
@@ -87,6 +88,7 @@ impl Operator {
             }
             Ok(Err(_)) => Trial::Undecided,
             Err(e) if is_unconfirmed(&e) => Trial::Undecided,
+            Err(e) if e.kind() == NO_JOURNAL => return Err(e),
             // Both nodes answer, so no address of the receiver was found.
             Err(e) if self.master(&it.from)?.is_connected() && self.master(&it.to)?.is_connected() => {
                 Trial::Unreachable(e.to_string())

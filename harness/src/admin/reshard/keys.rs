@@ -11,7 +11,7 @@ use slotproof_model::recipe::broken::BrokenBatch;
 use super::ahead::EPOCHS;
 use super::compare::{Compared, compare};
 use super::confirm::{RETRY_PAUSE, Retries, TARGET_REPLIED, lacks_replica};
-use super::guard::OVERSIZED;
+use super::guard::NO_JOURNAL;
 use super::peer::{Peer, error_reply, short};
 use super::waits::pause;
 use super::{Lookout, Move, MoveStep, Observer, Operator, Route};
@@ -285,7 +285,7 @@ impl Operator {
             (Ok(Value::Error(e)), _) if e.starts_with("IOERR") || e.contains("BUSYKEY") => {
                 self.guard.note_broken(it, BrokenBatch::failed(keys, before));
             }
-            (Err(e), _) if e.kind() == OVERSIZED => {}
+            (Err(e), _) if e.kind() == NO_JOURNAL => {}
             (Err(_), _) => self.guard.note_broken(it, BrokenBatch::unanswered(keys, before)),
             _ => {}
         }

@@ -30,7 +30,7 @@ impl Operator {
     /// Passes the barrier.
     ///
     /// # Errors
-    /// When the nodes do not agree in time, or the observer stops the operator.
+    /// When the nodes do not agree in time, one forbids the channel, or the observer stops the operator.
     pub(in crate::admin::reshard) fn wait_for_agreement(
         &mut self,
         it: &Move,
@@ -56,14 +56,9 @@ impl Operator {
                     "a ping between two of them has no answer".to_string()
                 }
                 (Ok(open), None) => match self.flush_links(&mut running) {
-                    Err(e) if error_reply(&e).is_none() => e.to_string(),
+                    Err(e) if !is_forbidden(&e) => e.to_string(),
                     flushed => {
-                        if let Err(e) = flushed {
-                            self.guard.warn(format!(
-                                "It is not known whether old heartbeats were under way, which can cost a slot that \
-                                 moves again at once ({e}). Grant +publish +subscribe &{CHANNEL}"
-                            ));
-                        }
+                        flushed.or_else(|e| self.go_on_unflushed(&e))?;
                         older = Some(open);
                         continue;
                     }
@@ -81,6 +76,19 @@ impl Operator {
                 self.leave_out_forgotten(it, &mut running);
             }
         }
+    }
+
+    /// Fails unless the user has accepted that a node refuses a check.
+    fn go_on_unflushed(&mut self, refusal: &io::Error) -> io::Result<()> {
+        let text = format!(
+            "is not known whether old heartbeats are under way, which can cost a slot that moves again at once \
+             ({refusal}). Grant +publish +subscribe &{CHANNEL}"
+        );
+        if !self.accepts_unchecked {
+            return Err(io::Error::other(format!("it {text}, or give --accept-risk unchecked")));
+        }
+        self.guard.warn(format!("It {text}"));
+        Ok(())
     }
 
     /// Removes the nodes that a barrier would not wait for if it began now. A node of Valkey that runs on after
@@ -137,6 +145,11 @@ impl Operator {
             let (mut listener, words) = (connect(node, &self.access)?, ["SUBSCRIBE", CHANNEL]);
             match listener.call(&words)? {
                 Value::Array(_) => listeners.push(listener),
+                // A full master of Redis takes no subscriber, and a move is what relieves it. It still publishes.
+                Value::Error(e) if e.starts_with("OOM ") => self.guard.warn(format!(
+                    "It is not known whether old heartbeats were on their way to {}, which is full",
+                    listener.address()
+                )),
                 other => return Err(listener.unexpected(&words, &other)),
             }
         }
@@ -167,6 +180,13 @@ impl Operator {
         }
         Ok(())
     }
+}
+
+/// Whether a node has refused a request, and would do so again.
+fn is_forbidden(error: &io::Error) -> bool {
+    error_reply(error)
+        .map(|text| Value::Error(text.into()))
+        .is_some_and(|it| it.is_denied() || it.is_unknown())
 }
 
 fn left_out(error: &io::Error) -> String {

@@ -12,7 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::time::{Duration, Instant};
 
-use super::journal::{Entry, Journal, directory, now_ms};
+use super::NO_JOURNAL;
+use super::journal::{Entry, Journal, directory, now_ms, try_directory};
 use super::replicas::Position;
 use crate::admin::observe::probes;
 use crate::admin::reshard::peer::CLOSED;
@@ -36,11 +37,12 @@ enum Attempt {
 }
 
 impl Operator {
-    /// Checks the rights for a journal, with requests that change nothing.
+    /// Checks the directory of a journal, and the rights for it, with requests that change nothing.
     pub(super) fn may_keep_journal(&mut self, it: &Move) -> io::Result<()> {
         if self.guard.replicas.is_empty() {
             return Ok(());
         }
+        try_directory().map_err(|e| unsaved(e.kind()))?;
         for (id, names) in [it.from, it.to].iter().zip(probes::JOURNAL) {
             let master = self.master(id)?;
             if let Some((name, reply)) = probes::refused(master, names)?.first() {
@@ -76,6 +78,9 @@ impl Operator {
         keys: &[Vec<u8>],
         observer: Observer<'_>,
     ) -> io::Result<Value> {
+        if let Some(why) = self.guard.unsaved {
+            return Err(unsaved(why));
+        }
         let (login, timeout_ms, mut keys) = (self.access.clone(), self.migrate_timeout_ms, keys.to_vec());
         for _ in 0..=keys.len() {
             // The source has to list its keys again after each part of a divided batch.
@@ -165,6 +170,7 @@ impl Operator {
         let batch = self.guard.journal.as_mut().filter(|it| !it.entries.is_empty());
         let unsaved = batch.or(self.guard.departure.as_mut()).filter(|it| it.file.is_none());
         if let Some(Err(e)) = unsaved.map(|journal| journal.save(&directory()?)) {
+            self.guard.unsaved = Some(e.kind());
             // The text of the error has the name of a temporary file, which differs in each attempt.
             self.guard.warn(format!(
                 "The journal was kept only in memory ({}). Set XDG_STATE_HOME to a directory for it",
@@ -172,6 +178,15 @@ impl Operator {
             ));
         }
     }
+}
+
+fn unsaved(why: io::ErrorKind) -> io::Error {
+    let place = directory().map(|path| format!(" in {path:?}")).unwrap_or_default();
+    let text = format!(
+        "the journal cannot be saved{place} ({why}), so a crash of this program could lose keys. Set XDG_STATE_HOME \
+         to a directory that this user can write"
+    );
+    io::Error::new(NO_JOURNAL, text)
 }
 
 /// Reads the values that a master has of keys whose slot it imports.

@@ -57,6 +57,13 @@ pub(super) fn directory() -> io::Result<PathBuf> {
     state.map(|path| path.join("slotproof")).ok_or_else(|| io::Error::other("set XDG_STATE_HOME"))
 }
 
+/// Fails unless a file can be written to that directory.
+pub(super) fn try_directory() -> io::Result<()> {
+    let directory = directory()?;
+    std::fs::create_dir_all(&directory)?;
+    tempfile::tempfile_in(directory)?.write_all(MAGIC)
+}
+
 /// Returns the files of journals, of any cluster.
 pub(super) fn saved() -> Vec<PathBuf> {
     files(EXTENSION)

@@ -23,12 +23,12 @@ pub(crate) struct Kept {
 }
 
 impl Kept {
-    /// Returns the kept journals of all clusters, and the other ones whose shard has no master.
+    /// Returns the kept journals of all clusters, and the other ones that cannot be read or whose shard has no master.
     /// The latest comes first, so that its value of a key wins.
     pub(crate) fn all(is_master: &dyn Fn(&NodeId) -> bool) -> Vec<io::Result<Self>> {
         let is_orphan = |it: Journal| !it.is_departure() && !it.shard.iter().any(is_master);
         let mut paths = files(KEPT);
-        paths.extend(saved().into_iter().filter(|path| Journal::load(path).is_ok_and(is_orphan)));
+        paths.extend(saved().into_iter().filter(|path| Journal::load(path).ok().is_none_or(is_orphan)));
         // A name has the slot, and then the time.
         paths.sort_by_key(|path| Reverse(path.clone()));
         let load = |path: PathBuf| match Journal::load(&path) {

@@ -35,8 +35,9 @@ pub(crate) use claim::Claim;
 use journal::Journal;
 pub(crate) use journal::has_saved_journals;
 pub(crate) use kept::Kept;
-pub(super) use oversized::OVERSIZED;
 
+/// The kind of error for a move that stops before a batch, because the journal could not keep it.
+pub(super) const NO_JOURNAL: io::ErrorKind = io::ErrorKind::Unsupported;
 /// The time limit for the reply of a node that is only watched.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -57,6 +58,8 @@ pub(super) struct Guard {
     gives_up_absent: bool,
     /// The targets that were told to take a slot, and whose replicas may not know the result.
     pub(super) claimants: BTreeSet<NodeId>,
+    /// Why the last journal could not be saved.
+    unsaved: Option<io::ErrorKind>,
     /// The files that tell later runs of such targets.
     claims: BTreeMap<NodeId, Claim>,
     /// The replaced targets that earlier runs have told of, each with its successor. `None` until they are read.

@@ -5,12 +5,11 @@ use std::io;
 
 use slotproof_model::key_slot;
 
+use super::NO_JOURNAL;
 use crate::admin::reshard::peer::{CLOSED, short};
 use crate::admin::reshard::{Move, Operator, Peer, Size};
 use crate::admin::resp::{MAX_BULK, Value};
 
-/// The kind of error for a move that stops before such a value.
-pub(in crate::admin::reshard) const OVERSIZED: io::ErrorKind = io::ErrorKind::Unsupported;
 /// The limit at a source that has none of its own, in bytes.
 const OWN_LIMIT: u64 = MAX_BULK as u64;
 /// A dump can be larger than the memory that its value takes, but not by this factor.
@@ -132,7 +131,7 @@ impl Operator {
         let is_certain = limits.least == OWN_LIMIT && self.are_small(it, keys)?;
         let source = self.master(&it.from)?;
         match (is_certain || source.sends_values(keys, limits)?, keys) {
-            (false, [key]) => Err(io::Error::new(OVERSIZED, source.why_oversized(key))),
+            (false, [key]) => Err(io::Error::new(NO_JOURNAL, source.why_oversized(key))),
             (fits, _) => Ok(fits),
         }
     }
@@ -158,7 +157,7 @@ impl Operator {
         let is_of_slot = |key: &&Vec<u8>| u16::from(key_slot(key)) == it.slot;
         let large = Vec::from_iter(self.checked.large_keys.lock().iter().filter(is_of_slot).cloned());
         let found = self.master(&it.from)?.find_oversized(&large)?;
-        found.map_or(Ok(()), |why| Err(io::Error::new(OVERSIZED, why)))
+        found.map_or(Ok(()), |why| Err(io::Error::new(NO_JOURNAL, why)))
     }
 }
 

@@ -121,14 +121,8 @@ impl Operator {
     pub(crate) fn resume_journals(&mut self, may_lag: bool) -> io::Result<bool> {
         let mut has_resumed = false;
         for path in saved() {
-            let mut journal = match Journal::load(&path) {
-                Ok(journal) => journal,
-                Err(e) if e.kind() == io::ErrorKind::NotFound => continue,
-                Err(e) => {
-                    self.guard.warn(format!("The journal {path:?} cannot be read: {e}"));
-                    continue;
-                }
-            };
+            // `Kept::all` reports a file that cannot be read.
+            let Ok(mut journal) = Journal::load(&path) else { continue };
             let Some(&to) = journal.shard.iter().find(|id| self.masters.contains_key(id)) else { continue };
             if journal.is_departure() {
                 self.drop_if_obsolete(journal, to)?;
