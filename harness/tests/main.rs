@@ -8,6 +8,7 @@ mod audit;
 mod backup;
 mod bench;
 mod browser;
+mod bus_password;
 mod checkpoints;
 mod client;
 mod cluster;

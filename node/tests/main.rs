@@ -12,6 +12,7 @@ mod bad_files;
 mod bad_requests;
 mod blocking;
 mod build_time;
+mod bus_password;
 mod cluster_replies;
 mod cluster_shell;
 mod command_docs;

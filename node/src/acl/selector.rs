@@ -160,6 +160,10 @@ impl Selector {
         self.commands.compile(catalog);
     }
 
+    pub(super) fn allows_command(&self, id: usize) -> bool {
+        self.commands.allows(id, None)
+    }
+
     /// Returns why this selector does not allow a request.
     pub(super) fn check(&self, request: &impl Request) -> Result<(), Denial> {
         let args = request.args();

@@ -2,7 +2,7 @@
 
 use sha2::{Digest, Sha256};
 
-use super::{Channel, Context, DEFAULT, Denial, KeyUse, Mistake, Request, Selector};
+use super::{Catalog, Channel, Context, DEFAULT, Denial, KeyUse, Mistake, Request, Selector};
 
 /// A rule that is refused, and why.
 #[derive(Debug)]
@@ -54,7 +54,7 @@ pub(crate) struct User {
     pub(crate) has_all_rights: bool,
     pub(crate) name: Vec<u8>,
     /// Whether clients can log in as this user.
-    is_on: bool,
+    pub(crate) is_on: bool,
     pub(crate) passwords: Passwords,
     /// `sanitize-payload` or `skip-sanitize-payload`. It is only shown: payloads are always checked.
     payload_flag: Option<&'static str>,
@@ -138,6 +138,12 @@ impl User {
     /// Whether a client can log in with this password.
     pub(crate) fn admits(&self, password: &[u8]) -> bool {
         self.is_on && (self.passwords.accepts_any || self.passwords.contain(password))
+    }
+
+    /// Whether this user is on, and may replicate all data or add a node to the cluster.
+    pub(crate) fn may_act_as_node(&self, catalog: &Catalog) -> bool {
+        let mut commands = [&b"psync"[..], b"cluster|meet"].into_iter().filter_map(|name| catalog.find(name));
+        self.is_on && commands.any(|command| self.all_selectors().any(|it| it.allows_command(command.id)))
     }
 
     /// Returns why no selector allows a request.

@@ -41,6 +41,7 @@ use crate::trace::{Event, ShardEvent, TraceWriter, Tracer, frame_hash};
 pub(crate) use admission::inquiry::Inquiry;
 use bus::clocks::{Clocks, Millis, Shown};
 use bus::cron::Pacing;
+use bus::guard::Guard;
 use bus::links::Links;
 use files::persist::NodesConf;
 use files::reports::Reports;
@@ -59,6 +60,7 @@ pub(crate) struct Cluster {
     adjust: Adjust,
     clocks: Clocks,
     links: Links,
+    guard: Guard,
     timers: Timers,
     waking: Option<Waking>,
     job_queue: JobQueue,
@@ -198,6 +200,7 @@ impl Cluster {
             adjust,
             clocks: Clocks::default(),
             links: Links::default(),
+            guard: Guard::default(),
             timers: Timers::default(),
             waking: None,
             job_queue: JobQueue::default(),
@@ -314,6 +317,7 @@ impl Cluster {
             }
             Effect::Removed(id) => {
                 self.links.forget(&id);
+                self.guard.forget(&id);
                 self.clocks.peers.remove(&id);
                 self.reports.keep(id, FileReport::default());
             }

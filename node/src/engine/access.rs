@@ -227,6 +227,29 @@ fn log_context(session: &Session) -> &'static str {
 }
 
 impl Control {
+    /// Whether a new client must log in. The user `default` has a password then, or is off.
+    pub(crate) fn needs_login(&self) -> bool {
+        self.limits.password || self.access.users.get(DEFAULT).is_none_or(|user| !user.is_on)
+    }
+
+    /// Returns the keys with which nodes know each other on the bus, up to a number. They are the hashes of
+    /// `masterauth`, and of the passwords of users that may do what a node does. `default` comes first.
+    pub(crate) fn keys_of_bus(&self, most: usize) -> Vec<Vec<u8>> {
+        let Access { users, catalog, .. } = &self.access;
+        let own = Passwords::required(self.config.bytes(key::MASTERAUTH)).hashes;
+        let users =
+            users.get(DEFAULT).into_iter().chain(users.values()).filter(|it| it.may_act_as_node(catalog));
+        let mut keys = Vec::new();
+        for key in own.iter().chain(users.flat_map(|user| &user.passwords.hashes)) {
+            if keys.len() == most {
+                break;
+            } else if !keys.contains(key) {
+                keys.push(key.clone());
+            }
+        }
+        keys
+    }
+
     pub(crate) fn rule_context(&self) -> Context<'_> {
         context(&self.config, &self.access.catalog)
     }

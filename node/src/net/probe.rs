@@ -1,6 +1,7 @@
 //! Asks a node on its port of the cluster bus for its name and its role.
 //!
-//! The bus has no password and no limit of clients, so it answers when the port for clients refuses.
+//! The bus answers this without a password and has no limit of clients, so it answers when the port for
+//! clients refuses.
 //! The PING has an unknown name, and changes nothing there.
 
 use std::io::{self, ErrorKind};

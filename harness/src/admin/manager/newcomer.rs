@@ -26,6 +26,16 @@ pub(crate) struct Newcomer {
 }
 
 impl Newcomer {
+    /// Sends a member CLUSTER MEET with the address of this node, if it [may refuse](Peer::may_refuse_meet)
+    /// the MEET of this node.
+    pub(crate) fn be_admitted_by(&mut self, member: &mut Peer) -> io::Result<()> {
+        if !member.may_refuse_meet()? {
+            return Ok(());
+        }
+        let (ip, port) = self.peer.for_meet()?;
+        member.command(&["CLUSTER", "MEET", &ip, &port.to_string(), &self.me.address.cport.to_string()])
+    }
+
     /// Reads the state of a node, which must be in cluster mode.
     pub(crate) fn ask(mut peer: Peer) -> io::Result<Self> {
         let address = peer.address();

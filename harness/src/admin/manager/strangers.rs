@@ -6,6 +6,7 @@ use std::net::{IpAddr, ToSocketAddrs};
 use slotproof_model::NodeId;
 
 use super::{Console, Health, JOINING, Survey, failed, within};
+use crate::admin::observe::Reading;
 use crate::admin::reshard::Peer;
 
 /// By how much the bus port of a node is greater than its port for clients, unless it is configured.
@@ -29,14 +30,31 @@ pub(crate) fn introduce(
     if known { Ok(()) } else { Err(failed("nodes met and still do not know each other")) }
 }
 
-/// Sends CLUSTER MEET to one member of a survey, with the address of another.
+/// Sends CLUSTER MEET to one member of a survey, with the address of another. If that one may refuse the
+/// first, it gets CLUSTER MEET too.
 pub(crate) fn meet(survey: &mut Survey, at: &NodeId, other: &NodeId) -> io::Result<()> {
+    send_meet(survey, at, other)?;
+    let is_known = survey.member(other).is_some_and(|it| it.seen(at).is_some());
+    if !is_known && survey.access.password.is_some() && survey.peer(other)?.may_refuse_meet()? {
+        send_meet(survey, other, at)?;
+    }
+    Ok(())
+}
+
+fn send_meet(survey: &mut Survey, at: &NodeId, other: &NodeId) -> io::Result<()> {
     let (ip, port) = survey.peer(other)?.for_meet()?;
     let bus = bus_port(survey, other);
     survey.peer(at)?.command(&["CLUSTER", "MEET", &ip, &port.to_string(), &bus.to_string()])
 }
 
 impl Peer {
+    /// Whether this node, which has a password, may be a Slotproof node. It then ignores the MEET of a node
+    /// that can't prove the password, such as Redis or Valkey, unless it gets CLUSTER MEET itself.
+    pub(crate) fn may_refuse_meet(&mut self) -> io::Result<bool> {
+        let reading = Reading::take_sections(self, &["server"])?;
+        Ok(reading.is_slotproof() || reading.field("redis_version").is_none())
+    }
+
     /// Like [`Self::for_nodes`], with an IP address in any case, because CLUSTER MEET takes no name.
     pub(crate) fn for_meet(&mut self) -> io::Result<(String, u16)> {
         let (host, port) = self.for_nodes()?;

@@ -184,6 +184,9 @@ fn meet(
     console.step_detail(format_args!("Send CLUSTER MEET to node {node} to make it join the cluster."));
     let (ip, port) = survey.peer(&host)?.for_meet()?;
     new.peer.command(&["CLUSTER", "MEET", &ip, &port.to_string(), &bus_port(survey, &host).to_string()])?;
+    if survey.access.password.is_some() {
+        new.be_admitted_by(survey.peer(&host)?)?;
+    }
     // Older servers do not show their blacklist, and learn of the node when it ends.
     let joined = within(BLACKLISTED, || {
         let mut survey = survey.again()?;

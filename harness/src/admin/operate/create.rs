@@ -253,6 +253,9 @@ fn configure(
         let knows = |view: &[SavedNode], id| view.iter().any(|seen| seen.id == id);
         if !knows(&node.view, first.id) || !knows(&first.view, node.id) {
             node.peer.command(&["CLUSTER", "MEET", &first.ip, &port, &cport])?;
+            if survey.access.password.is_some() {
+                node.be_admitted_by(&mut first.peer)?;
+            }
             go_on(console)?;
         }
     }

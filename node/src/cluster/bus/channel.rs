@@ -27,6 +27,8 @@ pub(crate) struct Channel {
     input: RefCell<Vec<u8>>,
     /// How many bytes of `input` belong to frames that have been handled.
     handled: Cell<usize>,
+    /// How many bytes after those [`Self::extract`] has searched in vain.
+    searched: Cell<usize>,
     /// How many bytes have arrived that are not handled yet.
     pub(crate) unread: Cell<usize>,
     /// Notified when bytes were read without the task.
@@ -86,8 +88,28 @@ impl Channel {
     pub(crate) fn take<T>(&self, handle: impl FnOnce(&[u8]) -> T) -> Option<T> {
         self.peek(|frame| {
             self.handled.set(self.handled.get() + frame.len());
+            self.searched.set(self.searched.get().saturating_sub(frame.len()));
             handle(frame)
         })
+    }
+
+    /// Removes the first whole frame that `is_wanted`, even if others are before it. Each frame is looked at
+    /// only once, so all calls must want the same frames.
+    pub(crate) fn extract(&self, is_wanted: fn(&[u8]) -> bool) -> Option<Vec<u8>> {
+        let mut input = self.input.borrow_mut();
+        loop {
+            let start = self.handled.get() + self.searched.get();
+            let len = wire::frame_length(&input[start..], MAX_FRAME).ok()??;
+            if is_wanted(input.get(start..start + len)?) {
+                return Some(input.drain(start..start + len).collect());
+            }
+            self.searched.set(self.searched.get() + len);
+        }
+    }
+
+    /// Makes the task look at the next frame again.
+    pub(crate) fn wake(&self) {
+        self.has_input.notify_one();
     }
 
     /// Frees the frames that are handled, and returns how many bytes are left.

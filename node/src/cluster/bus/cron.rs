@@ -24,6 +24,7 @@ impl Cluster {
         let now = self.now();
         self.crons += 1;
         self.links.close_due(now);
+        self.tend_guard(server.control);
         self.report_replication(server);
         self.report_joined(server);
         // The master may have moved to another address.

@@ -101,12 +101,14 @@ fn read_frames(
 ) -> Option<Disturbance> {
     for _ in 0..MOST_STEPS {
         node.borrow().links.get(number)?;
+        let passes = node.borrow_mut().lets_pass(server.control, number, channel);
         channel.next_length().ok()?;
-        if channel.peek(is_call) == Some(true) {
+        if passes && channel.peek(is_call) == Some(true) {
             channel.take(|_| ());
             continue;
         }
-        match channel.peek(|frame| node.borrow().disturbance(server, number, frame)) {
+        let disturbance = || channel.peek(|frame| node.borrow().disturbance(server, number, frame));
+        match passes.then(disturbance).flatten() {
             Some(Disturbance::None) => {
                 bus::handle_frame(shared, node, server, number, channel).then_some(())?
             }

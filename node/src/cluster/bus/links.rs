@@ -9,6 +9,7 @@ use tokio::task::AbortHandle;
 
 use super::channel::Channel;
 use super::clocks::Millis;
+use super::guard::Standing;
 use crate::cluster::files::reports::Greetings;
 
 /// A connection is closed when more than this number of bytes waits for a peer that does not read
@@ -42,6 +43,7 @@ pub(crate) struct Link {
     pub(crate) from_ip: Box<str>,
     pub(crate) local_ip: Box<str>,
     pub(crate) greetings: Greetings,
+    pub(crate) standing: Standing,
     /// The socket, and the bytes that wait on either side.
     pub(crate) channel: Rc<Channel>,
     /// The task that reads and writes.
@@ -93,6 +95,10 @@ impl Links {
         self.all.len()
     }
 
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (u64, &Link)> {
+        self.all.iter().map(|(number, link)| (*number, link))
+    }
+
     /// Returns the connections that are established.
     pub(crate) fn open_channels(&self) -> Vec<(u64, Rc<Channel>)> {
         let open = self.all.iter().filter(|(_, link)| link.channel.is_open());
@@ -142,11 +148,13 @@ impl Links {
         self.all.get(&number).is_some_and(|l| !l.outbound && l.peer.is_none())
     }
 
-    /// Whether a connection may keep this number of bytes that are not a whole frame yet.
+    /// Whether a connection may keep this number of bytes that are not a whole frame yet, or that wait
+    /// for a proof.
     pub(crate) fn may_hold(&self, number: u64, bytes: usize) -> bool {
-        let stranger = self.is_stranger(number);
-        !stranger
-            || bytes <= STRANGER_SHARE
+        if !self.is_stranger(number) {
+            return bytes <= STRANGERS_UNREAD;
+        }
+        bytes <= STRANGER_SHARE
             || self.strangers().map(|(_, l)| l.channel.unread.get()).sum::<usize>() <= STRANGERS_UNREAD
     }
 
@@ -216,6 +224,7 @@ mod tests {
             from_ip: Box::default(),
             local_ip: Box::default(),
             greetings: Greetings::default(),
+            standing: Standing::default(),
             channel: Rc::default(),
             task: None,
         }

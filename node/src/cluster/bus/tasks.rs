@@ -13,6 +13,7 @@ use tokio::time::MissedTickBehavior;
 
 use super::channel::{Channel, MAX_FRAME};
 use super::clocks::Millis;
+use super::guard::Standing;
 use super::links::Link;
 use crate::clients::AcceptErrors;
 use crate::cluster::Cluster;
@@ -77,6 +78,7 @@ pub(crate) fn welcome(shared: &Shared, node: &Node, control: &Control, stream: N
         from_ip: peer.ip().to_canonical().to_string().into(),
         local_ip: local_ip(&stream),
         greetings: Greetings::default(),
+        standing: Standing::default(),
         channel: Rc::clone(&channel),
         task: None,
     };
@@ -105,6 +107,7 @@ pub(crate) fn connect(shared: &Shared, node: &Node, cluster: &mut Cluster, peer:
         from_ip: address.ip.clone(),
         local_ip: Box::default(),
         greetings: Greetings::default(),
+        standing: Standing::default(),
         channel: Rc::clone(&channel),
         task: None,
     };
@@ -171,6 +174,7 @@ async fn run(shared: Shared, node: Node, number: u64, outbound: bool, channel: R
         let direction = if outbound { "to" } else { "from" };
         log_failure(&cluster.log, &format!("Connection of the cluster bus {direction} {}", link.from_ip), &e);
     }
+    cluster.warn_if_refused(&shared.borrow().control, number);
     cluster.links.close(number);
 }
 
@@ -196,8 +200,9 @@ fn is_pong(kind: u16) -> bool {
 async fn read_frames(shared: &Shared, node: &Node, number: u64, channel: &Channel) -> Option<io::Error> {
     let (turn, log) = (Rc::clone(&node.borrow().links.turn), Rc::clone(&node.borrow().log));
     loop {
+        let passes = node.borrow_mut().lets_pass(&shared.borrow().control, number, channel);
         match channel.next_length() {
-            Ok(Some(_)) => {
+            Ok(Some(_)) if passes => {
                 // A MEET takes long, because nodes.conf is written. So frames from unknown peers are
                 // handled one after the other, and clients are served in between.
                 let is_stranger = node.borrow().links.is_stranger(number);
@@ -209,7 +214,7 @@ async fn read_frames(shared: &Shared, node: &Node, number: u64, channel: &Channe
                     return None;
                 }
             }
-            Ok(None) => {
+            Ok(_) => {
                 let unread = channel.compact();
                 if !node.borrow().links.may_hold(number, unread) {
                     log.warning("Strangers on the cluster bus leave too much unfinished: closing one");
@@ -227,8 +232,8 @@ async fn read_frames(shared: &Shared, node: &Node, number: u64, channel: &Channe
     }
 }
 
-/// Handles the next frame of a connection, if there is a whole one. Returns whether the connection
-/// is still open.
+/// Handles the next frame of a connection, if there is a whole one that may pass. Returns whether the
+/// connection is still open.
 pub(crate) fn handle_frame(
     shared: &Shared,
     node: &Node,
@@ -236,9 +241,18 @@ pub(crate) fn handle_frame(
     number: u64,
     channel: &Channel,
 ) -> bool {
+    if !node.borrow_mut().lets_pass(server.control, number, channel) {
+        return node.borrow().links.get(number).is_some();
+    }
     let is_stranger = node.borrow().links.is_stranger(number);
     let caught_up_before = node.borrow().catches_up();
-    if channel.take(|frame| node.borrow_mut().frame(server, number, frame)) == Some(false) {
+    let stays_open = channel.take(|frame| {
+        let mut cluster = node.borrow_mut();
+        let stays_open = cluster.frame(server, number, frame);
+        cluster.note_sender(server.control, number, frame);
+        stays_open
+    });
+    if stays_open == Some(false) {
         return false;
     }
     if !caught_up_before && node.borrow().catches_up() {
