@@ -2,7 +2,7 @@
 
 mod common;
 mod files;
-mod peers;
+pub(crate) mod peers;
 
 use std::process::Command;
 

@@ -1,11 +1,10 @@
 //! Creates random requests from the arguments that COMMAND DOCS describes, and sends them to this
 //! server and to the installed redis-server. Replies, error texts and encodings must be equal.
 
-use std::collections::BTreeMap;
-
 use crate::corrections::{LaterServers, shorten_scores};
 use crate::hostile_arguments::WAITS;
 use crate::seed::seed_or;
+use crate::support::grammar::{self, KEYS};
 use crate::support::{Dice, TestClient, TestServer, Value};
 
 /// Commands that are left out, for these reasons: they have random or timed replies (DBSIZE counts
@@ -25,8 +24,6 @@ const UNORDERED: &str = "smembers sinter sunion sdiff hkeys hvals hgetall";
 /// Commands whose replies contain a remaining time.
 const TIMED: &str = "ttl pttl expiretime pexpiretime";
 
-const KEYS: [&str; 10] = ["k0", "k1", "k2", "k3", "k4", "k5", "k6", "k7", "k8", "k9"];
-
 /// The commands that give the keys their values, at the start and sometimes again.
 const CONTENTS: [&str; 11] = [
     "FLUSHALL",
@@ -41,124 +38,6 @@ const CONTENTS: [&str; 11] = [
     "GEOADD k8 1 2 a 1.5 2 b -2 3 c",
     "PFADD k9 a b c",
 ];
-
-type Fields = BTreeMap<String, Value>;
-
-fn text<'a>(fields: &'a Fields, name: &str) -> &'a str {
-    match fields.get(name) {
-        Some(Value::Text(text)) => text,
-        _ => "",
-    }
-}
-
-fn list<'a>(fields: &'a Fields, name: &str) -> Vec<&'a Fields> {
-    let Some(Value::List(items)) = fields.get(name) else { return Vec::new() };
-    items.iter().filter_map(|item| if let Value::Map(fields) = item { Some(fields) } else { None }).collect()
-}
-
-fn flagged(argument: &Fields, flag: &str) -> bool {
-    matches!(argument.get("flags"), Some(Value::Set(flags)) if flags.contains(&Value::Text(flag.into())))
-}
-
-/// Appends an argument. Chance decides whether it is left out or repeated, and what it contains.
-fn argument(dice: &mut Dice, argument_: &Fields, chosen: bool, out: &mut Vec<String>) {
-    if flagged(argument_, "optional") && !chosen && dice.percent(60) {
-        return;
-    }
-    let times = if flagged(argument_, "multiple") { dice.of(&[1, 1, 2, 3]) } else { 1 };
-    for time in 0..times {
-        if argument_.contains_key("token") && (time == 0 || flagged(argument_, "multiple_token")) {
-            out.push(text(argument_, "token").into());
-        }
-        value(dice, argument_, out);
-    }
-}
-
-fn value(dice: &mut Dice, argument_: &Fields, out: &mut Vec<String>) {
-    let name = text(argument_, "name");
-    let word = match text(argument_, "type") {
-        "key" => dice.of(&KEYS),
-        // No key may expire during a comparison.
-        "integer" if ["seconds", "milliseconds"].contains(&name) => {
-            dice.of(&["100000", "200000", "0", "-1", "x"])
-        }
-        "integer" if dice.percent(30) => dice.of(&[
-            "5",
-            "7",
-            "10",
-            "100",
-            "-100",
-            "2147483648",
-            "9223372036854775807",
-            "x",
-            "",
-            "1.5",
-            "01",
-        ]),
-        "integer" => dice.of(&["0", "1", "2", "3", "4", "-1", "-2"]),
-        "double" => dice.of(&[
-            "0", "1", "1.5", "-2", "inf", "-inf", "(1", "nan", "x", "1e3", "3.14", "1e400", " 1", ".5", "5.",
-            "+1",
-        ]),
-        "pattern" => dice.of(&["*", "k*", "[a-c]*", "?", "nosuch"]),
-        "unix-time" => dice.of(&["33177117420", "33177117420000", "1", "0", "-5"]),
-        "string" if ["min", "max"].contains(&name) => {
-            dice.of(&["-", "+", "[a", "(b", "[c", "-inf", "+inf", "(1", "2", "0"])
-        }
-        "string" => dice.of(&[
-            "a",
-            "b",
-            "c",
-            "ab",
-            "",
-            "1",
-            "2",
-            "-3",
-            "10",
-            "3.5",
-            "x y",
-            "foo",
-            "hello world",
-            "inf",
-            "9223372036854775807",
-        ]),
-        "oneof" => {
-            let inner = list(argument_, "arguments");
-            let one = inner[dice.below(inner.len())];
-            return argument(dice, one, true, out);
-        }
-        "block" => {
-            return list(argument_, "arguments")
-                .into_iter()
-                .for_each(|inner| argument(dice, inner, false, out));
-        }
-        _ => return,
-    };
-    out.push(word.into());
-}
-
-/// Returns a random request for a command.
-fn request(dice: &mut Dice, name: &str, arguments: &[&Fields]) -> Vec<String> {
-    let mut words: Vec<String> = name.split('|').map(String::from).collect();
-    let mut count_at = None;
-    for a in arguments {
-        if text(a, "name") == "numkeys" {
-            count_at = Some(words.len());
-        }
-        argument(dice, a, false, &mut words);
-    }
-    // The number of keys is correct in most requests.
-    if let Some(at) = count_at.filter(|at| *at < words.len() && dice.percent(90)) {
-        let keys = words[at + 1..].iter().take_while(|word| KEYS.contains(&word.as_str())).count();
-        words[at] = keys.to_string();
-    }
-    match dice.below(100) {
-        0..4 if words.len() > 1 => drop(words.pop()),
-        4..7 => words.push(dice.of(&["a", "1", ""]).into()),
-        _ => {}
-    }
-    words
-}
 
 fn run(client: &mut TestClient, words: &[String]) -> Value {
     // Commands in a transaction do not wait.
@@ -230,23 +109,8 @@ fn requests_that_the_grammar_allows_are_answered_as_by_redis() {
     let options = ["--proto-max-bulk-len", "1mb"];
     let (ours, theirs) = (TestServer::start(&options), TestServer::start_redis(&options));
     let (mut ours, mut theirs) = (ours.client(), theirs.client());
-    let Value::Map(docs) = (ours.run("HELLO 3"), run(&mut ours, &["COMMAND".into(), "DOCS".into()])).1 else {
-        panic!("a map")
-    };
+    let mut grammar = grammar::commands(&mut ours);
     theirs.run("HELLO 3");
-    let mut grammar: Vec<(String, Vec<&Fields>)> = Vec::new();
-    for (name, command) in &docs {
-        let Value::Map(command) = command else { panic!("{name}: a map") };
-        match command.get("subcommands") {
-            Some(Value::Map(subs)) => {
-                grammar.extend(subs.iter().filter_map(|(sub, command)| match command {
-                    Value::Map(command) => Some((sub.clone(), list(command, "arguments"))),
-                    _ => None,
-                }))
-            }
-            _ => grammar.push((name.clone(), list(command, "arguments"))),
-        }
-    }
     let left_out =
         |name: &str| LEFT_OUT.split_whitespace().any(|n| n == name || name.split('|').next() == Some(n));
     grammar.retain(|(name, _)| !left_out(name) && !crate::current_data::is_new_command(name));
@@ -262,7 +126,7 @@ fn requests_that_the_grammar_allows_are_answered_as_by_redis() {
             }
         }
         let (name, arguments) = &grammar[dice.below(grammar.len())];
-        let words = request(&mut dice, name, arguments);
+        let words = grammar::request(&mut dice, name, arguments, &|_, _, _| None);
         if words.iter().any(|word| word == "BYLEX") {
             continue;
         }

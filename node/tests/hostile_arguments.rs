@@ -11,7 +11,7 @@ const KEYS: [&str; 13] = [
     "missing",
 ];
 
-const NUMBERS: [&str; 30] = [
+pub(crate) const NUMBERS: [&str; 30] = [
     "0",
     "-0",
     "1",
@@ -44,7 +44,7 @@ const NUMBERS: [&str; 30] = [
     "",
 ];
 
-const WORDS: [&str; 95] = [
+pub(crate) const WORDS: [&str; 95] = [
     "nx",
     "xx",
     "gt",

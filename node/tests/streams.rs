@@ -142,7 +142,7 @@ fn id(dice: &mut Dice, now: usize) -> String {
 }
 
 /// Returns a random request. The ids of new entries depend on the step and not on a clock.
-fn request(dice: &mut Dice, step: usize) -> String {
+pub(crate) fn request(dice: &mut Dice, step: usize) -> String {
     // The key `t` has no groups, so its payload has no times. In the key `m` nothing depends on the
     // blocks of the stream: redis-server keeps a block whose entries are all deleted.
     let key = dice.of(&["s", "s", "s", "t", "t", "m", "none", "text"]);

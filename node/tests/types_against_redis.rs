@@ -239,6 +239,10 @@ fn ask(client: &mut TestClient, command: &[String], unordered: bool, shortens: b
     let args: Vec<&[u8]> = command.iter().map(|w| w.as_bytes()).collect();
     let reply = client.run_args(&args);
     let reply = if shortens { shorten_scores(&reply) } else { reply };
+    // A large sorted set of Redis can store a negative zero.
+    let without_sign = |reply: String, zero: &str| reply.replace(zero, &zero.replace('-', ""));
+    let zeros: &[&str] = if command[0].starts_with('Z') { &["\"-0\"", ",-0,", ",-0]"] } else { &[] };
+    let reply = if reply == ",-0" { ",0".into() } else { zeros.iter().copied().fold(reply, without_sign) };
     if !unordered {
         return reply;
     }

@@ -8,7 +8,7 @@ use ahash::RandomState;
 
 use super::text;
 use crate::data::{Typed, WrongType, glob_match, random_below};
-use crate::engine::Call;
+use crate::engine::{Call, Propagation};
 use crate::resp::{Args, Protocol, Reply, parse_f64, parse_i64};
 
 /// The error reply of a command that was refused, in the form that [`Reply::error`] takes.
@@ -138,6 +138,24 @@ impl Picks {
                 places
             }
         })
+    }
+}
+
+/// Propagates a value that replaces a key: a DEL, and requests of `command` that add these words. The
+/// two words of a pair stay in one request.
+pub(super) fn propagate_stored<W: AsRef<[u8]>>(
+    propagation: &mut Propagation,
+    command: &[u8],
+    key: &[u8],
+    words: impl Iterator<Item = W>,
+) {
+    const WORDS_IN_REQUEST: usize = 1024;
+    if !propagation.is_read() {
+        return;
+    }
+    propagation.instead([b"DEL", key]);
+    for part in Vec::from_iter(words).chunks(WORDS_IN_REQUEST) {
+        propagation.instead([command, key].into_iter().chain(part.iter().map(W::as_ref)));
     }
 }
 

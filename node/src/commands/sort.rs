@@ -6,10 +6,10 @@ use std::cmp::Ordering;
 
 use slotproof_model::{RequestKind, Route, RouteTable, Slot, hash_tag, key_slot};
 
-use super::collections::{Outcome, Refusal, int};
+use super::collections::{Outcome, Refusal, int, propagate_stored};
 use super::{Spec, strings::as_string, text};
 use crate::data::{End, EventKind, Hash, Keyspace, List, Typed, ValueRef};
-use crate::engine::{Call, Propagation};
+use crate::engine::Call;
 use crate::resp::{Args, parse_c_double};
 
 /// The commands of this family.
@@ -173,9 +173,13 @@ fn run(call: &mut Call<'_>, readonly: bool) -> Outcome {
     };
     if let Some(routes) = call.control.routes.as_ref().filter(|_| request.has_patterns && !repeats) {
         others.check_route(routes, &args[1])?;
-        if let Some(key) = request.store {
-            propagate_result(&mut call.control.propagation, key, &values);
-        }
+    }
+    // With patterns, the result depends on which other keys have expired, and on the order of a set in
+    // memory. A cluster node of Redis 7.0 also refuses patterns, and the journal of a hand-over has only
+    // the keys that a request names.
+    if let Some(key) = request.store.filter(|_| request.has_patterns) {
+        let words = values.iter().map(|value| value.as_deref().unwrap_or_default());
+        propagate_stored(&mut call.control.propagation, b"RPUSH", key, words);
     }
     match request.store {
         None => {
@@ -195,17 +199,6 @@ fn run(call: &mut Call<'_>, readonly: bool) -> Outcome {
         }
     }
     Ok(())
-}
-
-/// Propagates a stored list in place of its request. A cluster node of Redis 7.0 refuses patterns, and
-/// the journal of a hand-over has only the keys that a request names.
-fn propagate_result(propagation: &mut Propagation, key: &[u8], values: &[Option<Element<'_>>]) {
-    const IN_ONE_REQUEST: usize = 1024;
-    propagation.instead([b"DEL", key]);
-    for part in values.chunks(IN_ONE_REQUEST) {
-        let part = part.iter().map(|value| value.as_deref().unwrap_or_default());
-        propagation.instead([b"RPUSH", key].into_iter().chain(part));
-    }
 }
 
 fn sorted<'a>(

@@ -7,18 +7,18 @@ use crate::support::folder::Folder;
 use crate::support::{Dice, TestClient, field, wait_for};
 
 /// Requests that both servers have. Each word in angle brackets is chosen by chance.
-const COMMON: &str = "HSET <h> <f> 1; HDEL <h> <f>; HPEXPIREAT <h> <time> <NX|XX|GT|LT|> FIELDS 2 <f> <f>; HLEN <h>
+pub(crate) const COMMON: &str = "HSET <h> <f> 1; HDEL <h> <f>; HPEXPIREAT <h> <time> <NX|XX|GT|LT|> FIELDS 2 <f> <f>; HLEN <h>
     HPERSIST <h> FIELDS 2 <f> <f>; HEXPIRETIME <h> FIELDS 2 <f> <f>; HGETDEL <h> FIELDS 2 <f> <f>; HINCRBY <h> a 1
     HGETEX <h> PXAT <time> FIELDS 2 <f> <f>; HGETEX <h> <PERSIST|> FIELDS 1 <f>; HINCRBYFLOAT <h> b 0.5; COPY h1 h2 REPLACE
     HSETEX <h> <FNX|FXX|> PXAT <time> FIELDS 2 <f> 1 <f> 2; HSETEX <h> <KEEPTTL|> FIELDS 1 <f> 3; PEXPIRETIME <s>
     SET <s> <a|b> IFEQ <a|b> <GET|KEEPTTL|>; MSETEX 2 s1 a s2 b <NX|XX|> <KEEPTTL|>; MSETEX 1 <s> a PXAT 9999999999000";
 
-const OF_VALKEY: &str = "DELIFEQ <s> <a|b>; GEOADD geo <n>.5 4<n>.5 m<n><n>; GEOSEARCH geo BYPOLYGON 3 0 4<n> <n> 40 9 49.<n> WITHDIST
+pub(crate) const OF_VALKEY: &str = "DELIFEQ <s> <a|b>; GEOADD geo <n>.5 4<n>.5 m<n><n>; GEOSEARCH geo BYPOLYGON 3 0 4<n> <n> 40 9 49.<n> WITHDIST
     GEOSEARCHSTORE z geo BYPOLYGON 4 <n> 40 9 4<n> <n> 50 0 4<n> <ASC|>";
 
 /// A replica of Redis itself differs from its master after XDELEX with DELREF of an entry that is gone, and
 /// after ACKED with `~`. So these requests are left out.
-const OF_REDIS: &str = "DELEX <s> <IFEQ|IFNE> <a|b>; DIGEST <s>; SET <s> <a|b> <IFDEQ|IFDNE> e6c632b61e964e1f; SET b<1|2|3> <n><n>
+pub(crate) const OF_REDIS: &str = "DELEX <s> <IFEQ|IFNE> <a|b>; DIGEST <s>; SET <s> <a|b> <IFDEQ|IFDNE> e6c632b61e964e1f; SET b<1|2|3> <n><n>
     BITOP <DIFF|DIFF1|ANDOR|ONE> bits b1 b2 b3; ZADD z<1|2> <n> <f>; <ZUNION|ZINTER>STORE z 2 z1 z2 WEIGHTS 2 3 AGGREGATE COUNT
     XADD x <new> f v; XADD x <new> f v; XADD x <new> f v; XADD x MAXLEN 1<n> <KEEPREF|DELREF|ACKED> <new> f v
     XGROUP CREATE x <g> 0 MKSTREAM; XREADGROUP GROUP <g> c COUNT 9 STREAMS x >; XACK x <g> <id> <id> <id> <id>; XPENDING x <g>
@@ -26,7 +26,7 @@ const OF_REDIS: &str = "DELEX <s> <IFEQ|IFNE> <a|b>; DIGEST <s>; SET <s> <a|b> <
     XTRIM x MINID <id> ACKED; XTRIM x MAXLEN <~|> <n> <KEEPREF|DELREF>; XNACK x <g> <SILENT|FAIL|FATAL> IDS 2 <id> <id> <FORCE|>";
 
 /// Returns a request of this pattern. `last` is the last id of the stream.
-fn request(pattern: &str, dice: &mut Dice, last: &mut usize) -> String {
+pub(crate) fn request(pattern: &str, dice: &mut Dice, last: &mut usize) -> String {
     let mut parts = pattern.split('<');
     let mut request = parts.next().unwrap_or_default().to_owned();
     for (name, rest) in parts.filter_map(|part| part.split_once('>')) {

@@ -3,12 +3,14 @@
 mod cluster_requests;
 mod collections;
 mod command_table;
+mod divergence;
 mod dumps;
 mod eviction;
 mod failover;
 mod hook;
 mod propagation;
 mod scripts;
+mod workload;
 
 use std::rc::Rc;
 

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use slotproof_node::config::key;
-use slotproof_node::data::{Keyspace, Stream, StreamPart, ValueRef};
+use slotproof_node::data::{Keyspace, Stream, StreamPart, ValueRef, unpack};
 use slotproof_node::engine::{Place, PropagatedWrites};
 use slotproof_node::resp::{Limits, OwnedArgs, Parser};
 
@@ -77,8 +77,8 @@ impl Node {
 }
 
 /// Returns the elements of a value. Those of a set or a hash are sorted by their bytes.
-fn members(value: ValueRef<'_>) -> Vec<String> {
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+pub(super) fn members(value: ValueRef<'_>) -> Vec<String> {
+    let text = |bytes: &[u8]| bytes.escape_ascii().to_string();
     let mut all: Vec<String> = match value {
         ValueRef::Str(s) => return vec![text(&s.bytes())],
         ValueRef::List(list) => return list.iter().map(text).collect(),
@@ -93,11 +93,16 @@ fn members(value: ValueRef<'_>) -> Vec<String> {
     all
 }
 
-/// Returns all that is known of a stream, except when its consumers were last seen.
+/// Returns all that a client can learn of a stream, except how its entries are packed into blocks.
 fn parts(stream: &Stream) -> Vec<String> {
     let (mut parts, mut all) = (stream.parts(), Vec::new());
     let mut add = |part: StreamPart<'_>| match part {
-        StreamPart::Consumer { name, pending, .. } => all.push(format!("{name:?} has {pending}")),
+        StreamPart::Block { first, listpack } => all.extend(unpack(first, listpack).map(|entry| {
+            let words = entry.fields().flat_map(|(name, value)| [name.bytes(), value.bytes()]);
+            format!("{} {}", entry.id.to_text(), Vec::from_iter(words).join(&b' ').escape_ascii())
+        })),
+        // No reply shows the consumer that only holds released entries.
+        StreamPart::Consumers(_) | StreamPart::Consumer { name: [], seen_ms: 0, .. } => {}
         _ => all.push(format!("{part:?}")),
     };
     while parts.hand_over(&mut add) {}
@@ -105,15 +110,19 @@ fn parts(stream: &Stream) -> Vec<String> {
 }
 
 fn requests(writes: &PropagatedWrites) -> Vec<OwnedArgs> {
-    let all = writes.for_replicas().collect::<Vec<_>>().concat();
-    let (mut parser, mut rest, mut found) = (Parser::default(), all.as_slice(), Vec::new());
+    parsed(&writes.for_replicas().collect::<Vec<_>>().concat())
+}
+
+/// Returns the requests that these bytes consist of.
+pub(super) fn parsed(mut rest: &[u8]) -> Vec<OwnedArgs> {
+    let (mut parser, mut found) = (Parser::default(), Vec::new());
     let limits = Limits { max_bulk: i64::MAX, unauthenticated: false };
     while let Ok(Some(len)) = parser.parse(rest, &limits) {
         found.push(parser.args(rest).to_owned());
         parser.next();
         rest = &rest[len..];
     }
-    assert!(rest.is_empty(), "{writes:?}");
+    assert!(rest.is_empty(), "{}", rest.escape_ascii());
     found
 }
 
@@ -198,7 +207,12 @@ fn writes_are_propagated_in_deterministic_form() {
         ("GEOADD p CH 13.361389 38.115556 a", &["zadd p CH 3479099956230698 a"]),
         ("GEOADD p CH 13.361389 38.115556 a", &[]),
         ("GEORADIUS p 13 38 100 km", &[]),
-        ("GEORADIUS p 13 38 100 km STORE q", &["GEORADIUS p 13 38 100 km STORE q"]),
+        ("GEORADIUS p 13 38 100 km STORE q", &["MULTI", "DEL q", "ZADD q 3479099956230698 a", "EXEC"]),
+        ("ZADD z 1 a 1 b 1 c 2 d", &["ZADD z 1 a 1 b 1 c 2 d"]),
+        ("ZRANGESTORE y z [c [b BYLEX REV", &["ZRANGESTORE y z 1 2"]),
+        ("ZREMRANGEBYLEX z [d +", &["ZREMRANGEBYRANK z 3 3"]),
+        ("ZREMRANGEBYLEX z [c +", &["ZREMRANGEBYLEX z [c +"]),
+        ("SORT z BY w* STORE y", &["MULTI", "DEL y", "RPUSH y a b", "EXEC"]),
         ("PFADD h a", &["PFADD h a"]),
         ("PFADD h a", &[]),
         ("PFCOUNT h i", &[]),
@@ -214,14 +228,27 @@ fn writes_are_propagated_in_deterministic_form() {
                 "EXEC",
             ],
         ),
-        ("XREADGROUP GROUP g c STREAMS s 0", &[]),
+        (
+            "XREADGROUP GROUP g c STREAMS s 9000-0",
+            &["XCLAIM s g c 0 9000-1 TIME 9000 RETRYCOUNT 2 FORCE JUSTID LASTID 9000-1"],
+        ),
+        ("XREADGROUP GROUP g c STREAMS s 9000-1", &[]),
+        ("@9001", &[]),
+        ("XREADGROUP GROUP g c STREAMS s 9000-1", &["XCLAIM s g c 0 TIME 9001 JUSTID FORCE FORCE"]),
+        ("@9000", &[]),
         (
             "XREADGROUP GROUP g d NOACK STREAMS s >",
-            &["MULTI", "XGROUP CREATECONSUMER s g d", "XGROUP SETID s g 9001-0 ENTRIESREAD 3", "EXEC"],
+            &[
+                "MULTI",
+                "XGROUP CREATECONSUMER s g d",
+                "XCLAIM s g d 0 TIME 9000 JUSTID FORCE FORCE",
+                "XGROUP SETID s g 9001-0 ENTRIESREAD 3",
+                "EXEC",
+            ],
         ),
         (
             "XCLAIM s g d 0 9000-0 JUSTID",
-            &["XCLAIM s g d 0 9000-0 TIME 9000 RETRYCOUNT 2 FORCE JUSTID LASTID 9001-0"],
+            &["XCLAIM s g d 0 9000-0 TIME 9000 RETRYCOUNT 1 FORCE JUSTID LASTID 9001-0"],
         ),
         (
             "XAUTOCLAIM s g e 0 (9000-0",

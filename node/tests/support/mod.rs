@@ -3,6 +3,7 @@
 
 pub mod certificates;
 pub mod folder;
+pub mod grammar;
 #[path = "../../../harness/src/lab/launcher.rs"]
 mod launcher;
 pub mod peer;

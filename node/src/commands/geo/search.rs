@@ -5,11 +5,11 @@ use super::polygon::Polygon;
 use super::position::Position;
 use super::sort::sort_first;
 use super::{position, position_of, reply_distance, reply_position, unit};
-use crate::commands::collections::{Outcome, Refusal, float, int};
+use crate::commands::collections::{Outcome, Refusal, float, int, propagate_stored};
 use crate::commands::text;
 use crate::data::{Element, EventKind, Zset};
 use crate::engine::Call;
-use crate::resp::{Args, Reply, to_i64};
+use crate::resp::{Args, Reply, shortest_text, to_i64};
 
 /// What a command expects behind its key.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -300,6 +300,10 @@ fn search(call: &mut Call<'_>, form: Form, stores: bool) -> Outcome {
         let score = if request.stores_distances { one.distance / unit } else { one.score };
         result.insert(&one.member, score, &limits);
     }
+    // The last digits of a distance depend on the mathematical library, which differs between systems.
+    let words =
+        result.members().flat_map(|(member, score)| [shortest_text(score).into_bytes(), member.to_vec()]);
+    propagate_stored(&mut call.control.propagation, b"ZADD", target, words);
     call.reply.len(found.len());
     let event = if form == Form::Options { "geosearchstore" } else { "georadiusstore" };
     call.data.store(target, result, (EventKind::Zset, event));

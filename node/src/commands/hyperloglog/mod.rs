@@ -120,6 +120,10 @@ fn pfcount(call: &mut Call<'_>) -> Outcome {
     }
     let estimate = sketch::estimate_one(string)?;
     call.reply.int(estimate);
+    // The string of a replica changes only with that of its master.
+    if call.control.replication.master().is_some() && !call.session().repeats {
+        return Ok(());
+    }
     if let Some(Value::Str(string)) = call.data.db().get_mut(key, now) {
         sketch::keep_estimate(string.grow(0), estimate);
     }

@@ -295,8 +295,7 @@ fn keep(call: &mut Call<'_>, operation: Operation, name: &'static str) -> Outcom
     let mut zset = Zset::default();
     let sources = sources(call.data, request.keys)?;
     let members = result(&request, sources, operation);
-    // The encoding is chosen before members are added, because only the large one can store a
-    // negative zero.
+    // A large result is not built in the compact form first.
     if members.len() > limits.zset_entries || members.iter().any(|(m, _)| m.len() > limits.zset_value) {
         zset.convert_to_hashtable();
     }

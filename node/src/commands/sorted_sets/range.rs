@@ -147,6 +147,14 @@ impl<'a> Range<'a> {
         };
         (from, to.max(from))
     }
+
+    /// Returns whether the ranks depend on the shape of the set in memory, which differs between
+    /// servers. Members with different scores are not ordered by name, so a search for a name ends
+    /// wherever its path leads.
+    fn depends_on_shape(&self, zset: &Zset) -> bool {
+        let score = |rank| zset.member_at(rank).map(|(_, score)| score);
+        matches!(self, Self::Lex(..)) && score(0) != score(zset.len().saturating_sub(1))
+    }
 }
 
 /// A request for a range.
@@ -264,9 +272,12 @@ fn zrevrangebylex(call: &mut Call<'_>) -> Outcome {
 fn zrangestore(call: &mut Call<'_>) -> Outcome {
     let args = call.args;
     let request = Request::parse(args, 2, Fixed { by: None, down: None, store: true })?;
-    let (limits, mut result) = (call.data.encoding_limits, Zset::default());
+    let (limits, mut result, mut ranks) = (call.data.encoding_limits, Zset::default(), None);
     if let Some(zset) = call.data.find::<Zset>(&args[2])? {
         let (from, to) = request.ranks(zset);
+        if request.range.depends_on_shape(zset) {
+            ranks = Some((from, to));
+        }
         // As in Redis, the encoding is chosen in advance if the number of members is known.
         if matches!(request.range, Range::Rank(..)) && to - from > limits.zset_entries {
             result.convert_to_hashtable();
@@ -275,9 +286,22 @@ fn zrangestore(call: &mut Call<'_>) -> Outcome {
             result.insert(&member, score, &limits);
         }
     }
+    match ranks {
+        Some((from, to)) if from < to => {
+            propagate_ranks(call, &[b"ZRANGESTORE", &args[1], &args[2]], from, to)
+        }
+        Some(_) => call.propagate_instead([b"DEL", &args[1]]),
+        None => {}
+    }
     call.reply.len(result.len());
     call.data.store(&args[1], result, (EventKind::Zset, "zrangestore"));
     Ok(())
+}
+
+/// Propagates a request for the members with ranks `from..to`. There must be at least one.
+fn propagate_ranks(call: &mut Call<'_>, head: &[&[u8]], from: usize, to: usize) {
+    let ends = [from, to - 1].map(|rank| rank.to_string());
+    call.propagate_instead(head.iter().copied().chain(ends.iter().map(String::as_bytes)));
 }
 
 fn count(call: &mut Call<'_>, by: By) -> Outcome {
@@ -303,7 +327,11 @@ fn remove(call: &mut Call<'_>, by: By, event: &'static str) -> Outcome {
     if from < to
         && let Some(zset) = call.data.change::<Zset>(&args[1])?
     {
+        let depends_on_shape = range.depends_on_shape(zset);
         zset.remove_range(from, to);
+        if depends_on_shape {
+            propagate_ranks(call, &[b"ZREMRANGEBYRANK", &args[1]], from, to);
+        }
         call.data.note(EventKind::Zset, event, &args[1]);
         call.data.drop_if_empty(&args[1]);
     }

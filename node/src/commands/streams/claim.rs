@@ -2,8 +2,8 @@
 
 use super::ids::{id, range_start};
 use super::{
-    group_to_change, no_key_or_group, propagate_claim, propagate_last_id, propagate_new_consumer,
-    reply_entry, reply_id,
+    group_to_change, no_key_or_group, propagate_claim, propagate_consumer, propagate_last_id, reply_entry,
+    reply_id,
 };
 use crate::commands::collections::{Outcome, Refusal};
 use crate::commands::text;
@@ -51,7 +51,8 @@ impl<'a> Claims<'a> {
             // This is how an XNACK is propagated.
             group.release(entry.id, count);
         } else if self.claimed == 0 {
-            self.is_new = group.see_consumer(&self.args[3], self.now);
+            let seen_ms = if self.propagation.is_some() { self.now } else { delivered_ms };
+            self.is_new = group.see_consumer(&self.args[3], seen_ms);
         }
         group.assign(entry.id, &self.args[3], delivered_ms, count);
         match self.just_id {
@@ -90,14 +91,21 @@ impl<'a> Claims<'a> {
         }
     }
 
-    /// Notes that the consumer has asked, if it has got no entry. A repeated claim creates no such
-    /// consumer: its writer either sends that separately, or has not created one.
-    fn see_unserved(&mut self, group: &mut Group) {
-        if let (0, Some(propagation)) = (self.claimed, &mut self.propagation)
-            && group.see_consumer(&self.args[3], self.now)
-        {
-            propagate_new_consumer(propagation, &self.args[1], &self.args[2], &self.args[3]);
-            (self.is_new, self.has_changed) = (true, true);
+    /// Notes that the consumer has asked, unless its claims with the time `delivered_ms` say that. A
+    /// repeated claim creates no consumer without an entry: its writer either sends that separately,
+    /// or has not created one.
+    fn see_consumer(&mut self, group: &mut Group, delivered_ms: i64) {
+        let (args, now) = (self.args, self.now);
+        let Some(propagation) = &mut self.propagation else { return };
+        let known_ms = match self.claimed {
+            0 => group.consumer(&args[3]).map(|consumer| consumer.seen_ms),
+            _ => Some(delivered_ms),
+        };
+        if known_ms != Some(now) {
+            let is_new = group.see_consumer(&args[3], now);
+            propagate_consumer(propagation, [&args[1], &args[2], &args[3]], is_new, now);
+            self.is_new |= is_new;
+            self.has_changed |= is_new;
         }
     }
 
@@ -211,7 +219,7 @@ pub(super) fn xclaim(call: &mut Call<'_>) -> Outcome {
             claims.take(group, entry, request.delivered_ms, request.count.unwrap_or(next));
         }
     }
-    claims.see_unserved(group);
+    claims.see_consumer(group, request.delivered_ms);
     let claimed = claims.claimed;
     claims.reply.in_front(mark, |reply| reply.array(claimed));
     claims.finish(call.data);
@@ -272,7 +280,7 @@ pub(super) fn xautoclaim(call: &mut Call<'_>) -> Outcome {
         count -= 1;
     }
     let next = next.and_then(|next| group.pending(next).next()).map(|(id, _)| id);
-    claims.see_unserved(group);
+    claims.see_consumer(group, now);
     let claimed = claims.claimed;
     claims.reply.in_front(mark, |reply| {
         reply.array(3);

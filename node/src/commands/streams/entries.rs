@@ -166,9 +166,11 @@ fn trim_with_references(call: &mut Call<'_>, options: &Options) -> Result<usize,
     for id in gone.iter().filter(|_| references == References::Delete) {
         acknowledge_everywhere(stream, key, *id, propagation);
     }
-    match last.successor().filter(|_| !stream.entries.is_empty() && stream.entries.first_id() < *last) {
-        // Older entries have stayed. Only this option removes the others without counting them as deleted.
+    // If older entries have stayed, only ACKED removes the others without counting them as deleted.
+    let has_older = !stream.entries.is_empty() && stream.entries.first_id() < *last;
+    match last.successor().filter(|_| has_older) {
         Some(next) => propagation.instead([b"XTRIM", key, b"MINID", next.to_text().as_bytes(), b"ACKED"]),
+        None if has_older => propagation.instead([b"XTRIM", key, b"MAXLEN", b"0", b"ACKED"]),
         None => propagation.instead([b"XTRIM", key, b"MAXLEN", stream.entries.len().to_string().as_bytes()]),
     }
     Ok(gone.len())

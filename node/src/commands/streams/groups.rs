@@ -1,7 +1,7 @@
 //! Consumer groups: XGROUP, XACK and XPENDING.
 
 use super::ids::{id, id_or_end, ids, range_end, range_start};
-use super::{group_to_change, no_group, no_key_or_group, reply_id};
+use super::{group_to_change, no_group, no_key_or_group, propagate_consumer, reply_id};
 use crate::commands::collections::{Outcome, Refusal, int};
 use crate::commands::{text, wrong_subcommand};
 use crate::data::{Entries, EventKind, Group, Pending, Stream, StreamId};
@@ -93,6 +93,7 @@ pub(super) fn create_consumer(call: &mut Call<'_>) -> Outcome {
     let (args, now) = (call.args, call.data.now_ms);
     let is_new = named(call.data, args)?.1.add_consumer(&args[4], now);
     if is_new {
+        propagate_consumer(&mut call.control.propagation, [&args[2], &args[3], &args[4]], true, now);
         note(call, "xgroup-createconsumer");
     }
     call.reply.int(is_new.into());

@@ -194,7 +194,8 @@ fn reply_entries<'a>(reply: &mut Reply, entries: impl Iterator<Item = StreamEntr
     reply.in_front(mark, |reply| reply.array(count));
 }
 
-/// Propagates the state of a pending entry (t_stream.c `streamPropagateXCLAIM`).
+/// Propagates the state of a pending entry (t_stream.c `streamPropagateXCLAIM`). The reader takes the
+/// time of the delivery as the time at which the consumer was last seen.
 fn propagate_claim(propagation: &mut Propagation, key: &[u8], name: &[u8], group: &Group, id: StreamId) {
     let Some(pending) = group.get_pending(id).filter(|_| propagation.is_read()) else { return };
     let (id, last_id) = (id.to_text(), group.last_id.to_text());
@@ -213,8 +214,19 @@ fn propagate_last_id(propagation: &mut Propagation, key: &[u8], name: &[u8], gro
     propagation.instead(request);
 }
 
-/// Propagates that a consumer has been created (t_stream.c `streamPropagateConsumerCreation`).
-fn propagate_new_consumer(propagation: &mut Propagation, key: &[u8], name: &[u8], consumer: &[u8]) {
-    let request: [&[u8]; 5] = [b"XGROUP", b"CREATECONSUMER", key, name, consumer];
-    propagation.instead(request);
+/// Propagates when a consumer was last seen, and that it has been created if it `is_new`. The XCLAIM
+/// has no id and says FORCE twice, so only Slotproof takes its time. Other servers use their own clock.
+fn propagate_consumer(
+    propagation: &mut Propagation,
+    [key, name, consumer]: [&[u8]; 3],
+    is_new: bool,
+    seen_ms: i64,
+) {
+    if is_new {
+        propagation.instead([b"XGROUP", &b"CREATECONSUMER"[..], key, name, consumer]);
+    }
+    let mut digits = itoa::Buffer::new();
+    let head: [&[u8]; 5] = [b"XCLAIM", key, name, consumer, b"0"];
+    let options: [&[u8]; 5] = [b"TIME", digits.format(seen_ms).as_bytes(), b"JUSTID", b"FORCE", b"FORCE"];
+    propagation.instead(head.into_iter().chain(options));
 }

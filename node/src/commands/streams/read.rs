@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use super::ids::id;
 use super::{
-    group_to_change, propagate_claim, propagate_last_id, propagate_new_consumer, reply_entries, reply_entry,
+    group_to_change, propagate_claim, propagate_consumer, propagate_last_id, reply_entries, reply_entry,
     reply_id,
 };
 use crate::commands::collections::{Outcome, Refusal, int};
@@ -150,10 +150,15 @@ impl<'a> Request<'a> {
         } else if has_waited {
             return Ok(false);
         }
+        let was_seen_now = group.consumer(consumer).is_some_and(|consumer| consumer.seen_ms == now);
         let is_new = group.see_consumer(consumer, now);
         let (mut delivered, mut is_recounted) = (0, false);
         if after != NEW {
-            self.answer_pending(call.reply, entries, group, after, now);
+            for id in self.answer_pending(call.reply, entries, group, after) {
+                group.deliver_again(id, now);
+                propagate_claim(propagation, key, name, group, id);
+                delivered += 1;
+            }
         } else if has_answer {
             let mark = call.reply.mark();
             for entry in behind(entries, group.last_id).take(self.most()) {
@@ -167,10 +172,11 @@ impl<'a> Request<'a> {
             }
             call.reply.in_front(mark, |reply| reply.array(delivered));
         }
-        if is_new && (self.no_ack || delivered == 0) {
-            propagate_new_consumer(propagation, key, name, consumer);
+        let skips_claims = self.no_ack && after == NEW;
+        if !was_seen_now && (skips_claims || delivered == 0) {
+            propagate_consumer(propagation, [key, name, consumer], is_new, now);
         }
-        if is_recounted || self.no_ack && delivered > 0 {
+        if is_recounted || skips_claims && delivered > 0 {
             propagate_last_id(propagation, key, name, group);
         }
         if is_new || delivered > 0 {
@@ -182,24 +188,25 @@ impl<'a> Request<'a> {
         Ok(has_answer)
     }
 
-    /// Answers entries that are pending for the consumer. Deleted ones have no fields.
+    /// Answers entries that are pending for the consumer. Deleted ones have no fields. Returns the ids
+    /// of the others.
     fn answer_pending(
         &self,
         reply: &mut Reply,
         entries: &Entries,
-        group: &mut Group,
+        group: &Group,
         after: StreamId,
-        now: i64,
-    ) {
+    ) -> Vec<StreamId> {
         let consumer = self.group.and_then(|(_, consumer)| group.consumer(consumer));
         let pending = consumer.into_iter().flat_map(|consumer| consumer.pending(after));
         let ids: Vec<StreamId> = pending.filter(|id| *id > after).take(self.most()).collect();
+        let mut delivered = Vec::with_capacity(ids.len());
         reply.array(ids.len());
         for id in ids {
             match entries.get(id) {
                 Some(entry) => {
                     reply_entry(reply, entry);
-                    group.deliver_again(id, now);
+                    delivered.push(id);
                 }
                 None => {
                     reply.array(2);
@@ -208,6 +215,7 @@ impl<'a> Request<'a> {
                 }
             }
         }
+        delivered
     }
 
     fn most(&self) -> usize {

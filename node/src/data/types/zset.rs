@@ -27,8 +27,8 @@ impl Default for Form {
     }
 }
 
-/// Returns the item for a score, with its bytes in `room`. A whole number is stored as an integer. As
-/// in Redis, this turns negative zero into zero. A text of fewer than 8 bytes counts thousandths.
+/// Returns the item for a score, with its bytes in `room`. A whole number is stored as an integer.
+/// A text of fewer than 8 bytes counts thousandths.
 fn packed(score: f64, room: &mut [u8; 8]) -> Stored<'_> {
     if score as i64 as f64 == score {
         return Stored::Number(score as i64);
@@ -203,8 +203,10 @@ impl Zset {
         }
     }
 
-    /// Adds a member, or changes its score and returns the old one.
+    /// Adds a member, or changes its score and returns the old one. Negative zero becomes zero,
+    /// because the compact form cannot store it, and a copy of the set may have that form.
     pub fn insert(&mut self, member: &[u8], score: f64, limits: &EncodingLimits) -> Option<f64> {
+        let score = if score == 0.0 { 0.0 } else { score };
         if let Form::Packed(row) = &mut self.0 {
             let mut old = None;
             if let Some((name, before)) = row.find_pair(member) {

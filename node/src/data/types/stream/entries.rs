@@ -206,7 +206,8 @@ impl Entries {
                 let (mut entries, mut places) = (block.entries(first).peekable(), Vec::new());
                 while let Some(entry) = entries.next_if(|entry| match keep {
                     Keep::Newest(most) => self.len - places.len() > most,
-                    Keep::From(least) => entry.id < least,
+                    // After XSETID, a deleted entry can have a higher id than the entries behind it.
+                    Keep::From(least) => entry.is_deleted || entry.id < least,
                 }) {
                     if !entry.is_deleted {
                         places.push(entry.at);
@@ -218,6 +219,7 @@ impl Entries {
                     self.first_id = next;
                     return before - self.len;
                 }
+                continue;
             }
             break;
         }
