@@ -172,3 +172,20 @@ fn no_message_goes_into_a_replication_stream() {
     }
     assert!(!String::from_utf8_lossy(&seen).contains("invalidate"));
 }
+
+#[test]
+fn a_broadcast_names_only_keys_to_which_the_user_has_a_right() {
+    let server = TestServer::start(&[]);
+    let (mut reader, mut admin) = (tracker(&server, "BCAST"), server.client());
+    assert_eq!(admin.run("ACL SETUSER app on nopass +@all ~own:* (%R~shared:* +get)"), "+OK");
+    assert_eq!(reader.run("AUTH app any"), "+OK");
+    assert_eq!(invalidated(&mut reader), "(nil)");
+    admin.run("MSET own:1 v secret v shared:1 v");
+    assert_eq!(invalidated(&mut reader), "[own:1, shared:1]");
+    admin.run("SET secret w");
+    assert_eq!(invalidated(&mut reader), "");
+    assert_eq!(admin.run("ACL SETUSER app clearselectors"), "+OK");
+    assert_eq!(invalidated(&mut reader), "(nil)");
+    admin.run("MSET own:1 w shared:1 w");
+    assert_eq!(invalidated(&mut reader), "[own:1]");
+}

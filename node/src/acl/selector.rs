@@ -175,11 +175,9 @@ impl Selector {
         if request.command().is_some_and(|id| !self.commands.allows(id, args.get(1))) {
             return Err(Denial::Command);
         }
-        if let Some(patterns) = &self.keys {
+        if self.keys.is_some() {
             for (at, wanted) in request.keys().ok_or(Denial::Key(0))? {
-                let key = &args[at];
-                if !patterns.iter().any(|(pattern, given)| given.includes(wanted) && glob_match(pattern, key))
-                {
+                if !self.allows_key(&args[at], wanted) {
                     return Err(Denial::Key(at));
                 }
             }
@@ -199,6 +197,12 @@ impl Selector {
                 Channel::Pattern(wanted) => pattern == wanted,
             })
         })
+    }
+
+    pub(super) fn allows_key(&self, key: &[u8], wanted: KeyUse) -> bool {
+        let covers =
+            |(pattern, given): &(Vec<u8>, KeyUse)| given.includes(wanted) && glob_match(pattern, key);
+        self.keys.as_ref().is_none_or(|patterns| patterns.iter().any(covers))
     }
 
     pub(super) fn allows_every_key(&self, wanted: KeyUse) -> bool {

@@ -163,6 +163,11 @@ impl User {
             .any(|selector| selector.allows_every_key(reading) && selector.check(request).is_ok())
     }
 
+    /// Whether it has any right to a key. Then EXISTS may tell it of that key.
+    pub(crate) fn may_know_key(&self, key: &[u8]) -> bool {
+        self.has_all_rights || self.all_selectors().any(|it| it.allows_key(key, KeyUse::default()))
+    }
+
     pub(crate) fn allows_channel(&self, channel: Channel<'_>) -> bool {
         self.all_selectors().any(|selector| selector.allows_channel(channel))
     }

@@ -191,10 +191,9 @@ impl Server<'_> {
     fn apply_users(&mut self, actor: Place) {
         self.control.limits.password = self.control.access.has_password();
         for client in self.control.clients.places() {
-            let control = &mut *self.control;
-            let session = &mut control.clients[client];
+            let session = &self.control.clients[client];
             let Some(old) = &session.user else { continue };
-            let (user, stays) = match control.access.users.get(&old.name) {
+            let (user, stays) = match self.control.access.users.get(&old.name) {
                 Some(new) if Rc::ptr_eq(old, new) => continue,
                 Some(new) => (Rc::clone(new), session.may_keep_subscriptions(new)),
                 // The rest of a transaction runs without rights.
@@ -202,7 +201,9 @@ impl Server<'_> {
                     (Rc::new(User::new(&old.name, Context { catalog: None, all_channels: false })), false)
                 }
             };
-            session.user = Some(user);
+            self.set_user(client, user);
+            let control = &mut *self.control;
+            let session = &mut control.clients[client];
             if !stays {
                 match client == actor {
                     true => session.close = Close::AfterReply,
@@ -276,10 +277,11 @@ impl Call<'_> {
             self.server().log_denial(client, event);
             return false;
         };
-        let session = self.session_mut();
         // A client can log in again in RESP3 while it has subscriptions.
-        let keeps_subscriptions = session.may_keep_subscriptions(&user);
-        (session.user, session.authenticated) = (Some(user), true);
+        let (client, keeps_subscriptions) = (self.client, self.session().may_keep_subscriptions(&user));
+        self.server().set_user(client, user);
+        let session = self.session_mut();
+        session.authenticated = true;
         if !keeps_subscriptions {
             session.close = Close::AfterReply;
             self.control.end_subscriptions(self.client);

@@ -9,10 +9,12 @@
 mod table;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
 use slotproof_model::Slot;
 
 use super::{Command, Flag, Place, Server};
+use crate::acl::User;
 use crate::config::key;
 use crate::data::Cause;
 use crate::resp::{Args, Protocol, Reply};
@@ -254,13 +256,29 @@ impl Server<'_> {
         let due: Vec<_> = due.map(|it| (it.clients.clone(), std::mem::take(&mut it.changed))).collect();
         for (clients, changed) in due {
             for id in clients {
-                let no_loop = self.tracker_of(id).is_some_and(|tracker| tracker.no_loop);
+                let Some(client) = self.control.clients.find(id) else { continue };
+                let session = &self.control.clients[client];
+                let no_loop = session.tracker.as_ref().is_some_and(|tracker| tracker.no_loop);
                 let wanted = changed.iter().filter(|(_, writer)| !no_loop || **writer != Some(id));
-                let keys: Vec<&[u8]> = wanted.map(|(key, _)| &**key).collect();
+                let may_know = |key: &&[u8]| session.user.as_ref().is_none_or(|user| user.may_know_key(key));
+                let keys: Vec<&[u8]> = wanted.map(|(key, _)| &**key).filter(may_know).collect();
                 if !keys.is_empty() {
                     self.tell(id, Some(&keys));
                 }
             }
+        }
+    }
+
+    /// Gives a client other rights. With BCAST it is told only of keys to which it has a right, so it
+    /// must drop what it has cached under the former ones.
+    pub(super) fn set_user(&mut self, client: Place, user: Rc<User>) {
+        let session = &mut self.control.clients[client];
+        let is_same = session.user.as_ref().is_some_and(|old| Rc::ptr_eq(old, &user));
+        let may_miss_keys = !is_same && !user.has_all_rights;
+        session.user = Some(user);
+        if may_miss_keys && session.tracker.as_ref().is_some_and(|it| it.mode == TrackingMode::Broadcast) {
+            let id = session.id;
+            self.tell(id, None);
         }
     }
 
