@@ -208,3 +208,23 @@ fn a_vote_reaches_a_replica_that_has_just_restarted() {
     let votes = std::iter::from_fn(|| receive(&mut theirs)).any(|message| message.body == Body::AuthAck);
     assert!(votes, "the vote came");
 }
+
+#[test]
+#[ignore = "slow"]
+fn a_node_logs_that_a_peer_has_failed() {
+    let [(mut first, bus), (mut second, _), (peer, _)] =
+        [(); 3].map(|()| TestServer::start_node(&["--cluster-node-timeout", "1000"]));
+    let name = peer.client().run("CLUSTER MYID").replace('"', "");
+    assert_eq!(first.client().run("CLUSTER ADDSLOTSRANGE 0 99"), "+OK");
+    assert_eq!(second.client().run("CLUSTER ADDSLOTSRANGE 100 16383"), "+OK");
+    for node in [&second, &peer] {
+        assert_eq!(node.client().run(&format!("CLUSTER MEET 127.0.0.1 {} {bus}", first.port)), "+OK");
+    }
+    for mut client in [first.client(), second.client()] {
+        wait_for("the peer is known", || client.run("CLUSTER NODES").contains(&name));
+    }
+    drop(peer);
+    for node in [&mut first, &mut second] {
+        node.wait_for(&format!("Marking node {name} as failing"));
+    }
+}

@@ -378,6 +378,9 @@ impl Cluster {
     fn stamp(&mut self, node: NodeId, stamp: Stamp) {
         let now = self.now();
         self.clocks.at(node).stamp(stamp, now);
+        if stamp == Stamp::Failed {
+            self.log.notice(&format!("Marking node {node} as failing."));
+        }
     }
 
     /// Notes the result of an attempt to write nodes.conf. The log says when this begins to fail,
