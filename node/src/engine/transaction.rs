@@ -24,7 +24,8 @@ pub struct Transaction {
     pub size: usize,
 }
 
-/// A transaction may take this much memory, in bytes.
+/// The transaction of a client may take this much memory, in bytes. That of a master or a file has no
+/// limit, because its writes have been accepted.
 const MAX_QUEUED: usize = 1 << 30;
 
 /// Queues a command that has passed all checks.
@@ -38,7 +39,7 @@ pub(super) fn enqueue(session: &mut Session, reply: &mut Reply, command: &'stati
         multi.may_propagate |= command.has(Flag::Write) || command.has(Flag::MayPropagate);
         multi.needs_memory |= command.has(Flag::DenyOom);
         multi.queue.push((command, args));
-        if multi.size > MAX_QUEUED {
+        if multi.size > MAX_QUEUED && !session.repeats {
             multi.doomed = true;
             multi.queue = Vec::new();
             reply.error("transaction is too large");
