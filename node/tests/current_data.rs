@@ -205,11 +205,11 @@ fn only_a_master_deletes_expired_fields() {
     wait_for("the fields are hidden", || replica.run("HGETALL h") == "[\"stays\", \"1\"]");
     play(
         &copy,
-        "HGET h a -> (nil)\nHRANDFIELD h -2 -> [\"stays\", \"stays\"]\nHTTL h FIELDS 1 a -> [:-2]\nHLEN h -> :4",
+        "HGET h a -> (nil)\nHRANDFIELD h -2 -> [\"stays\", \"stays\"]\nHTTL h FIELDS 1 a -> [:-2]\nHLEN h -> :1",
     );
-    play(&server, "HGET h a -> (nil)\nHINCRBY h b 5 -> :5\nHLEN h -> :3");
+    play(&server, "HGET h a -> (nil)\nHINCRBY h b 5 -> :5\nHLEN h -> :2");
     wait_until_equal(&mut master, &mut replica);
-    play(&copy, "HLEN h -> :3\nHPTTL h FIELDS 1 b -> [:-1]");
+    play(&copy, "HLEN h -> :2\nEXISTS all -> :1\nHPTTL h FIELDS 1 b -> [:-1]");
     assert_eq!(master.run("DEBUG SET-ACTIVE-EXPIRE 1"), "+OK");
-    wait_for("the others are deleted", || [replica.run("HLEN h"), replica.run("EXISTS all")] == [":2", ":0"]);
+    wait_for("the other hash is deleted", || replica.run("EXISTS all") == ":0");
 }

@@ -236,8 +236,8 @@ fn hdel(call: &mut Call<'_>) -> Outcome {
 /// As in Redis and Valkey, expired fields count until they are deleted.
 fn hlen(call: &mut Call<'_>) -> Outcome {
     let args = call.args;
-    let len = call.data.find::<Hash>(&args[1])?.map_or(0, Hash::len);
-    call.reply.len(len);
+    let (hash, clock) = read_all(call.data, &args[1])?;
+    call.reply.len(unexpired(hash, clock).0);
     Ok(())
 }
 

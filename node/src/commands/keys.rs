@@ -3,7 +3,7 @@
 use super::collections::{ScanOptions, scan_cursor};
 use super::{Spec, help, text};
 use crate::config::key;
-use crate::data::{EventKind, Expiry, Overdue, StrRef, ValueRef, glob_match, has_expired, pattern_slot};
+use crate::data::{EventKind, Expiry, StrRef, ValueRef, glob_match, has_expired, pattern_slot};
 use crate::engine::Call;
 use crate::resp::parse_i64;
 
@@ -126,19 +126,34 @@ fn keys(call: &mut Call<'_>) {
     let args = call.args;
     let (now, pattern) = (call.data.now_ms, &args[1]);
     let all = pattern == b"*";
-    let found: Vec<&[u8]> = call
-        .data
-        .db()
-        .iter_in(pattern_slot(pattern))
-        .filter(|(key, _, expiry)| {
-            expiry.is_none_or(|t| !has_expired(t, now)) && (all || glob_match(pattern, key))
-        })
-        .map(|(key, _, _)| key)
-        .collect();
-    call.reply.array(found.len());
-    for key in found {
-        call.reply.bulk(key);
+    let deletes_expired = call.control.commit.gate.deletes_expired();
+    let (mark, mut found, mut expired) = (call.reply.mark(), 0, Vec::new());
+    let keys = call.data.db().iter_in(pattern_slot(pattern));
+    for (key, _, expiry) in keys.filter(|(key, ..)| all || glob_match(pattern, key)) {
+        if expiry.is_none_or(|t| !has_expired(t, now)) {
+            call.reply.bulk(key);
+            found += 1;
+        } else if deletes_expired {
+            expired.push(key.to_vec());
+        }
     }
+    for key in delete_expired(call, expired) {
+        call.reply.bulk(key);
+        found += 1;
+    }
+    call.reply.in_front(mark, |reply| reply.array(found));
+}
+
+/// Deletes keys that have expired, and returns those that a reply must still show. A linearizable
+/// master shows the keys that it may not delete now, because its successor may have a slower clock.
+fn delete_expired(call: &mut Call<'_>, mut keys: Vec<Vec<u8>>) -> Vec<Vec<u8>> {
+    let (now, shows_undeleted) = (call.data.now_ms, call.control.commit.gate.deletes_expired());
+    let db = call.data.db();
+    keys.retain(|key| {
+        db.get_or_expire(key, now);
+        shows_undeleted && db.get_even_expired(key).is_some()
+    });
+    keys
 }
 
 fn scan(call: &mut Call<'_>) {
@@ -159,9 +174,7 @@ fn scan(call: &mut Call<'_>) {
             list.push(key.to_vec());
         }
     });
-    for key in expired {
-        call.data.db().get_or_expire(&key, now);
-    }
+    found.extend(delete_expired(call, expired));
     let reply = &mut *call.reply;
     reply.array(2);
     reply.bulk(next.to_string());
@@ -172,22 +185,27 @@ fn scan(call: &mut Call<'_>) {
 }
 
 fn randomkey(call: &mut Call<'_>) {
-    /// How many expired keys are passed over if none of them may be deleted and every key has an
-    /// expiry. Then there may be no other key, and an expired one is the reply, as in Redis.
+    /// How many expired keys that may not be deleted are drawn, before all keys are searched.
     const TRIES: u64 = 100;
-    let now = call.data.now_ms;
+    let (now, mut undeleted) = (call.data.now_ms, 0);
     // An expired key is deleted, and another one is tried.
-    for tries in 0.. {
+    while undeleted < TRIES {
         let random = ahash::RandomState::new().hash_one(now);
         let db = call.data.db();
         let Some(key) = db.some_key(random).map(<[u8]>::to_vec) else {
             return call.reply.null();
         };
-        let may_stay = db.overdue() != Overdue::Dropped || db.has_held_slots();
-        let is_last = tries >= TRIES && may_stay && db.expires() == db.visible_len();
-        if db.use_or_expire(&key, now).is_some() || is_last {
+        if db.use_or_expire(&key, now).is_some() {
             return call.reply.bulk(key);
         }
+        undeleted += u64::from(db.get_even_expired(&key).is_some());
+        if let Some(key) = delete_expired(call, vec![key]).pop() {
+            return call.reply.bulk(key);
+        }
+    }
+    match call.data.db().iter_in(None).find(|(.., expiry)| expiry.is_none_or(|t| !has_expired(t, now))) {
+        Some((key, ..)) => call.reply.bulk(key),
+        None => call.reply.null(),
     }
 }
 

@@ -1,14 +1,14 @@
 //! SORT and SORT_RO (sort.c).
 
 use std::borrow::Cow;
-use std::cell::OnceCell;
+use std::cell::{OnceCell, RefCell};
 use std::cmp::Ordering;
 
 use slotproof_model::{RequestKind, Route, RouteTable, Slot, hash_tag, key_slot};
 
 use super::collections::{Outcome, Refusal, int, propagate_stored};
 use super::{Spec, strings::as_string, text};
-use crate::data::{End, EventKind, Hash, Keyspace, List, Typed, ValueRef};
+use crate::data::{End, EventKind, Hash, Keyspace, List, Overdue, Typed, ValueRef};
 use crate::engine::Call;
 use crate::resp::{Args, parse_c_double};
 
@@ -144,7 +144,11 @@ fn run(call: &mut Call<'_>, readonly: bool) -> Outcome {
     let repeats = call.session().repeats;
     let exists = call.data.read(&args[1]).is_some();
     let db = &*call.data.db();
-    let others = OtherKeys { db, now, missing: OnceCell::new() };
+    // A linearizable master misses only what it deletes, because its successor may have a slower clock.
+    let deletes_expired = call.control.commit.gate.deletes_expired();
+    let clock = if deletes_expired && db.overdue() == Overdue::Hidden { i64::MIN } else { now };
+    let expired = deletes_expired.then(RefCell::default);
+    let others = OtherKeys { db, now: clock, missing: OnceCell::new(), expired };
     let value = db.get_even_expired(&args[1]).filter(|_| exists).map(|(value, _)| value);
     let (mut elements, ordered): (Vec<Element<'_>>, bool) = match value {
         None => (Vec::new(), true),
@@ -181,6 +185,7 @@ fn run(call: &mut Call<'_>, readonly: bool) -> Outcome {
         let words = values.iter().map(|value| value.as_deref().unwrap_or_default());
         propagate_stored(&mut call.control.propagation, b"RPUSH", key, words);
     }
+    let expired = others.expired.unwrap_or_default().into_inner();
     match request.store {
         None => {
             call.reply.array(values.len());
@@ -197,6 +202,10 @@ fn run(call: &mut Call<'_>, readonly: bool) -> Outcome {
             values.into_iter().for_each(|value| list.push(End::Right, value.unwrap_or_default()));
             call.data.store(key, list, (EventKind::List, "sortstore"));
         }
+    }
+    for key in &expired {
+        call.data.db().get_or_expire(key, now);
+        call.data.db().expire_all_fields(key, now);
     }
     Ok(())
 }
@@ -239,6 +248,8 @@ struct OtherKeys<'a> {
     now: i64,
     /// The first of them that does not exist.
     missing: OnceCell<Vec<u8>>,
+    /// Those that have expired, or that have a field which has expired, if they must be deleted.
+    expired: Option<RefCell<Vec<Vec<u8>>>>,
 }
 
 impl OtherKeys<'_> {
@@ -269,6 +280,9 @@ impl OtherKeys<'_> {
             None => (after, None),
         };
         let (db, now, key) = (self.db, self.now, [before, element, after].concat());
+        if let Some(expired) = self.expired.as_ref().filter(|_| db.has_expired_part(&key, now)) {
+            expired.borrow_mut().push(key.clone());
+        }
         let Some(value) = db.get_unexpired(&key, now) else {
             self.missing.get_or_init(|| key);
             return None;

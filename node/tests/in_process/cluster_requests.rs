@@ -130,11 +130,11 @@ fn an_expired_key_of_a_migrating_slot_is_missing_and_stays() {
 }
 
 #[test]
-fn a_random_key_is_found_if_all_have_expired_and_stay() {
+fn no_random_key_is_found_if_all_have_expired_and_stay() {
     let mut node = cluster_node();
     node.put("d", Expiry::At(1));
     node.engine.data.dbs[0].set_overdue(Overdue::Hidden);
-    assert_eq!(node.run("RANDOMKEY"), "$1\r\nd");
+    assert_eq!(node.run("RANDOMKEY"), "$-1");
 }
 
 #[test]

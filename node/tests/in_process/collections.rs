@@ -124,5 +124,5 @@ fn a_replica_draws_no_expired_field() {
         assert!(drawn.len() == len && drawn.iter().all(|field| field.starts_with("stays")), "{drawn:?}");
         assert!(count.contains('-') || BTreeSet::from_iter(drawn).len() == len);
     }
-    assert_eq!(node.run("HLEN h"), ":80");
+    assert_eq!(node.run("HLEN h"), ":40");
 }
