@@ -20,6 +20,7 @@ mod corrections;
 mod current_data;
 mod default_files;
 mod dialling;
+mod divergence;
 mod early_messages;
 mod exhaustion;
 mod file_modes;
@@ -71,6 +72,7 @@ mod todays_files;
 mod tracking;
 mod types_against_redis;
 mod waitaof;
+mod workload;
 
 use slotproof_node::memory::Counting;
 

@@ -204,6 +204,11 @@ fn restore(call: &mut Call<'_>) {
         Ok(texts) => {
             let is_trusted = call.session().repeats;
             let result = call.server().restore_libraries(&texts, policy, is_trusted);
+            if result.is_ok() && rdb::has_later_version(&args[2]) {
+                // A replica of another server may not read that version.
+                let payload = rdb::dump_libraries(texts.iter().map(Vec::as_slice), false);
+                call.propagate_instead([&args[0], &args[1], &payload].into_iter().chain(args.get(3)));
+            }
             answer(call.reply, result);
         }
         Err(why) => call.reply.error(why.to_string()),

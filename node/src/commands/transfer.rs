@@ -6,11 +6,12 @@ use slotproof_model::migrate::SourceClaim;
 use super::field_expiry::propagate_expiry;
 use super::{Spec, text};
 use crate::config::key;
-use crate::data::{EventKind, Expiry, Hash, Value};
+use crate::data::{EventKind, Expiry, Hash, Typed, Value};
 use crate::engine::{Call, Flag};
 use crate::observe::Level;
 use crate::rdb::{
-    dump as payload_of, dump_without_expiry, lacking_type, restore_within, with_right_checksum,
+    dump as payload_of, dump_without_expiry, has_later_version, lacking_type, restore_within,
+    with_right_checksum,
 };
 use crate::resp::parse_i64;
 
@@ -127,10 +128,7 @@ fn restore(call: &mut Call<'_>) {
             }
         }
         _ => {
-            let is_rewritten = match &value {
-                Value::Hash(hash) if hash.next_expiry().is_some() => propagate_hash(call, hash, expiry),
-                _ => false,
-            };
+            let is_rewritten = propagate_for_all_servers(call, &value, expiry);
             let db = call.data.db();
             let is_new = !(replace && db.delete_replaced(&args[1], now));
             db.set(&args[1], value, expiry, now);
@@ -155,18 +153,24 @@ fn restore(call: &mut Call<'_>) {
     call.reply.ok();
 }
 
-/// Propagates a restored hash with expiring fields. A replica may be Redis or Valkey, and each reads only
-/// its own payload of such a hash. So the expiry gets requests of its own. Returns false if nothing is
-/// propagated.
-fn propagate_hash(call: &mut Call<'_>, hash: &Hash, expiry: Expiry) -> bool {
-    if !call.control.propagation.is_read() {
+/// Propagates a restored value whose payload a replica of Redis or Valkey may not read. It gets a payload
+/// of Redis 7.0, and the expiry of a field gets a request of its own. Returns false if nothing is propagated.
+fn propagate_for_all_servers(call: &mut Call<'_>, value: &Value, expiry: Expiry) -> bool {
+    let args = call.args;
+    let hash = Hash::of(value.into()).filter(|hash| hash.next_expiry().is_some());
+    if !call.control.propagation.is_read() || hash.is_none() && !has_later_version(&args[3]) {
         return false;
     }
-    let (args, compress) = (call.args, call.control.config.yes(key::RDBCOMPRESSION));
-    let payload = dump_without_expiry(hash, compress, &call.data.encoding_limits);
+    let (compress, limits) = (call.control.config.yes(key::RDBCOMPRESSION), &call.data.encoding_limits);
+    let payload = match hash {
+        Some(hash) => dump_without_expiry(hash, compress, limits),
+        None => payload_of(value, compress, limits),
+    };
     let when = if let Expiry::At(when) = expiry { when } else { 0 }.to_string();
     let head = [&args[0], &args[1], when.as_bytes(), &payload];
     call.propagate_instead(head.into_iter().chain(args.from(4).iter()).chain([&b"ABSTTL"[..]]));
-    hash.expiring().for_each(|(field, when)| propagate_expiry(call, &args[1], &[field], Some(when)));
+    for (field, when) in hash.into_iter().flat_map(Hash::expiring) {
+        propagate_expiry(call, &args[1], &[field], Some(when));
+    }
     true
 }

@@ -194,6 +194,13 @@ fn sealed_as(version: u16, mut payload: Vec<u8>) -> Vec<u8> {
     payload
 }
 
+/// Returns whether a payload has a version that Redis 7.0 does not read.
+pub(crate) fn has_later_version(payload: &[u8]) -> bool {
+    payload
+        .last_chunk::<FOOTER>()
+        .is_some_and(|footer| u16::from_le_bytes([footer[0], footer[1]]) > RDB_VERSION)
+}
+
 /// Returns a copy of a payload with the checksum that fits its other bytes.
 pub fn with_right_checksum(payload: &[u8]) -> Vec<u8> {
     let body = &payload[..payload.len().saturating_sub(8)];

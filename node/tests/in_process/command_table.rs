@@ -5,7 +5,7 @@ use slotproof_node::commands::{self, Command};
 use super::Node;
 
 /// Returns all commands and subcommands.
-pub(super) fn everything() -> impl Iterator<Item = &'static Command> {
+pub(crate) fn everything() -> impl Iterator<Item = &'static Command> {
     commands::all().into_iter().flat_map(|command| std::iter::once(command).chain(command.subs.values()))
 }
 

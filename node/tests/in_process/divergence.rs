@@ -6,15 +6,16 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use slotproof_node::data::{Keyspace, ValueRef};
+use slotproof_node::data::{Keyspace, Overdue, Value, ValueRef};
 use slotproof_node::engine::Place;
 use slotproof_node::persistence::{Dump, DumpStep, LoadRules, LoadStep, RdbLoad};
+use slotproof_node::rdb::{crc64, dump, dump_libraries, verify};
 
 use super::propagation::{members, parsed};
-use super::workload::{Request, Workload, words};
 use super::{Node, request};
 use crate::seed::seed_or;
 use crate::support::free_port;
+use crate::workload::{Request, Workload, words};
 
 /// Limits with which values get their large encodings early.
 const SMALL_LIMITS: [(&str, &str); 5] = [
@@ -228,6 +229,7 @@ impl Shard {
             self.now_ms += workload.dice.of(&[0, 0, 1, 1, 10, 60]);
             if workload.dice.percent(2) {
                 self.master.engine.data.dbs[0].expire_cycle(self.now_ms, 2);
+                self.run(&words("PING"))?;
             }
             if workload.dice.percent(5) {
                 self.run(&words(workload.dice.of(&["SELECT 0", "SELECT 0", "SELECT 0", "SELECT 1"])))?;
@@ -238,10 +240,12 @@ impl Shard {
     }
 }
 
-/// Plays rounds with a new shard each. Returns the write commands that have never written anything.
-fn play_rounds(seed: u64, rounds: usize) -> Vec<String> {
-    let (mut workload, mut effective) = (Workload::new(seed), BTreeSet::new());
-    for round in 0..rounds {
+/// Plays at least this number of rounds, with a new shard each. It goes on until each write command
+/// of the table has written something.
+fn play_rounds(seed: u64, least: usize) {
+    const MOST: usize = 300;
+    let (mut workload, mut effective, mut idle) = (Workload::new(seed), BTreeSet::new(), Vec::new());
+    for round in 0..MOST {
         let mut master = node(round % 2 == 1, START_MS);
         master.engine.server().propagate_to_file(true);
         let mut shard =
@@ -250,15 +254,26 @@ fn play_rounds(seed: u64, rounds: usize) -> Vec<String> {
             panic!("after\n{}\nSLOTPROOF_SEED={seed}, round {round}: {why}", shard.history.join("\n"));
         }
         effective = shard.effective;
+        let is_idle = |name: &&str| !effective.contains(*name) && !ONLY_FROM_MASTERS.contains(name);
+        idle = workload.write_commands().filter(is_idle).map(String::from).collect();
+        if round + 1 >= least && idle.is_empty() {
+            return;
+        }
+        workload.favoured.clone_from(&idle);
     }
-    workload.write_commands().filter(|name| !effective.contains(*name)).map(String::from).collect()
+    panic!("the workload needs useful arguments for {idle:?}");
 }
 
 #[test]
 #[ignore = "slow"]
 fn replicas_and_files_equal_their_master_after_each_command() {
-    let idle = play_rounds(seed_or(1), 200);
-    assert_eq!(idle, ONLY_FROM_MASTERS, "the workload needs useful arguments for each other write");
+    play_rounds(seed_or(1), 10);
+}
+
+#[test]
+#[ignore = "long: 110 s"]
+fn replicas_and_files_equal_their_master_in_many_rounds() {
+    play_rounds(seed_or(2), 200);
 }
 
 #[test]
@@ -284,5 +299,55 @@ fn no_pattern_lists_an_expired_key() {
             node.run(&format!("SCAN 0 MATCH {pattern} COUNT 100")),
             format!("*2\r\n$1\r\n0\r\n{only_new}")
         );
+    }
+}
+
+#[test]
+fn a_replica_draws_no_expired_key() {
+    let mut node = node(false, 1000);
+    (0..2000).for_each(|n| drop(node.run(&format!("SET old{n} v PX 10"))));
+    node.run("SET new v PX 2000");
+    node.engine.data.dbs[0].set_overdue(Overdue::Hidden);
+    node.engine.data.now_ms = 2000;
+    assert_eq!(node.run("RANDOMKEY"), "$3\r\nnew");
+    node.engine.data.now_ms = 4000;
+    assert_eq!(node.run("RANDOMKEY"), "$-1");
+    assert_eq!(node.run("DBSIZE"), ":2001");
+}
+
+/// A script can write more than a client may queue, and its writes form one transaction.
+#[test]
+#[ignore = "slow"]
+fn only_a_client_has_a_limit_for_its_transaction() {
+    let (mut node, value) = (Node::new(&[]), vec![b'v'; 16 << 20]);
+    let repeater = node.engine.server().register_repeater("file".into());
+    for (client, exists) in [(node.client, ":0"), (repeater, ":1")] {
+        let mut server = node.engine.server();
+        request(&mut server, client, ["MULTI"]);
+        (0..65).for_each(|_| drop(request(&mut server, client, [&b"SET"[..], b"k", &value])));
+        request(&mut server, client, ["EXEC"]);
+        assert_eq!(node.run("EXISTS k"), exists);
+    }
+}
+
+#[test]
+fn a_payload_of_a_later_server_is_propagated_in_the_version_of_redis_7() {
+    let mut node = Node::new(&[]);
+    node.engine.server().propagate_to_file(true);
+    let library = b"#!lua name=l\nredis.register_function('f', function() end)";
+    let payloads = [
+        ("RESTORE k 0", dump(&Value::string(b"text"), false, &node.engine.data.encoding_limits)),
+        ("FUNCTION RESTORE", dump_libraries([&library[..]].into_iter(), false)),
+    ];
+    for (head, payload) in payloads {
+        for version in [11, 12, 80] {
+            let mut later = [verify(&payload).expect("a payload"), &[version, 0]].concat();
+            later.extend(crc64(0, &later).to_le_bytes());
+            let words = [words(head), vec![later, "REPLACE".into()]].concat();
+            assert_eq!(request(&mut node.engine.server(), node.client, &words), "+OK");
+            let writes = node.engine.control.propagation.take();
+            let sent = parsed(&Vec::from_iter(writes.for_file().flatten().copied()));
+            assert_eq!(sent.last().expect("a write").args()[words.len() - 2], payload, "{head}, {version}");
+        }
     }
 }

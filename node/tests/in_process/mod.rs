@@ -2,7 +2,7 @@
 
 mod cluster_requests;
 mod collections;
-mod command_table;
+pub(crate) mod command_table;
 mod divergence;
 mod dumps;
 mod eviction;
@@ -10,7 +10,6 @@ mod failover;
 mod hook;
 mod propagation;
 mod scripts;
-mod workload;
 
 use std::rc::Rc;
 

@@ -225,6 +225,7 @@ fn writes_are_propagated_in_deterministic_form() {
                 "MULTI",
                 "XCLAIM s g c 0 9000-0 TIME 9000 RETRYCOUNT 1 FORCE JUSTID LASTID 9000-0",
                 "XCLAIM s g c 0 9000-1 TIME 9000 RETRYCOUNT 1 FORCE JUSTID LASTID 9000-1",
+                "XGROUP SETID s g 9000-1 ENTRIESREAD 2",
                 "EXEC",
             ],
         ),

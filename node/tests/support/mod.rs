@@ -23,7 +23,8 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Resource, Signal, WaitOptions, kill_process, waitpid};
 use tempfile::TempDir;
 
-use launcher::{NO_FILES, NotReady, PATIENCE, Process};
+pub use launcher::PATIENCE;
+use launcher::{NO_FILES, NotReady, Process};
 use ports::ReservedPort;
 
 /// A server that is stopped when the test ends.

@@ -152,7 +152,7 @@ impl<'a> Request<'a> {
         }
         let was_seen_now = group.consumer(consumer).is_some_and(|consumer| consumer.seen_ms == now);
         let is_new = group.see_consumer(consumer, now);
-        let (mut delivered, mut is_recounted) = (0, false);
+        let mut delivered = 0;
         if after != NEW {
             for id in self.answer_pending(call.reply, entries, group, after) {
                 group.deliver_again(id, now);
@@ -162,7 +162,7 @@ impl<'a> Request<'a> {
         } else if has_answer {
             let mark = call.reply.mark();
             for entry in behind(entries, group.last_id).take(self.most()) {
-                is_recounted |= group.deliver_next(entries, entry.id);
+                group.deliver_next(entries, entry.id);
                 if !self.no_ack {
                     group.assign(entry.id, consumer, now, 1);
                     propagate_claim(propagation, key, name, group, entry.id);
@@ -176,7 +176,8 @@ impl<'a> Request<'a> {
         if !was_seen_now && (skips_claims || delivered == 0) {
             propagate_consumer(propagation, [key, name, consumer], is_new, now);
         }
-        if is_recounted || skips_claims && delivered > 0 {
+        // A replica of Redis or Valkey does not count the entries of an XCLAIM as read.
+        if after == NEW && delivered > 0 {
             propagate_last_id(propagation, key, name, group);
         }
         if is_new || delivered > 0 {

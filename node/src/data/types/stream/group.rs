@@ -107,17 +107,15 @@ impl Group {
         }
     }
 
-    /// Notes that the next entry is delivered, and counts the deleted entries before it too. Returns
-    /// whether that changes the count. A server that repeats the delivery must be sent the count then,
-    /// because it uses only [`Group::note_delivered`], as the writers of older files did.
-    pub(crate) fn deliver_next(&mut self, entries: &Entries, id: StreamId) -> bool {
+    /// Notes that the next entry is delivered, and counts the deleted entries before it too. A server that
+    /// repeats the delivery must be sent the count, because it uses only [`Group::note_delivered`], as the
+    /// writers of older files did.
+    pub(crate) fn deliver_next(&mut self, entries: &Entries, id: StreamId) {
         let may_skip = self.last_id < entries.first_id() || entries.has_gap_from(self.last_id);
         self.note_delivered(entries, id);
-        let repeated = self.entries_read;
         if may_skip {
             self.entries_read = entries.position(id);
         }
-        self.entries_read != repeated
     }
 
     /// Returns how many entries the group has not delivered yet, if that is known (t_stream.c

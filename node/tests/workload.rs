@@ -2,13 +2,13 @@
 
 use slotproof_node::engine::Flag;
 
-use super::command_table::everything;
 use crate::current_data::peers;
 use crate::hostile_arguments::{NUMBERS, WORDS};
+use crate::in_process::command_table::everything;
 use crate::support::grammar::{self, Fields, KEYS};
 use crate::support::{Dice, TestServer};
 
-pub(super) type Request = Vec<Vec<u8>>;
+pub(crate) type Request = Vec<Vec<u8>>;
 
 /// The requests that fill each of the [`KEYS`], with the group of commands for its type. `#` stands for
 /// the key. A part in brackets is repeated, with another number for each `%`.
@@ -49,8 +49,10 @@ struct Known {
 }
 
 /// A source of requests.
-pub(super) struct Workload {
-    pub(super) dice: Dice,
+pub(crate) struct Workload {
+    pub(crate) dice: Dice,
+    /// The names of write commands that are chosen more often than the others.
+    pub(crate) favoured: Vec<String>,
     writes: Vec<Known>,
     reads: Vec<Known>,
     /// The server that MIGRATE moves keys to.
@@ -63,7 +65,7 @@ pub(super) struct Workload {
     last_id: usize,
 }
 
-pub(super) fn words(line: &str) -> Request {
+pub(crate) fn words(line: &str) -> Request {
     line.split_whitespace().map(Vec::from).collect()
 }
 
@@ -72,7 +74,7 @@ fn library(name: &str) -> String {
 }
 
 impl Workload {
-    pub(super) fn new(seed: u64) -> Self {
+    pub(crate) fn new(seed: u64) -> Self {
         let target = TestServer::start(&[]);
         let (mut writes, mut reads) = (Vec::new(), Vec::new());
         for (name, arguments) in grammar::commands(&mut target.client()) {
@@ -89,7 +91,7 @@ impl Workload {
         let (mut client, mut dice) = (target.client(), Dice(seed));
         let mut payloads = Vec::new();
         for (at, key) in KEYS.iter().enumerate() {
-            for request in Self::fill_key(&mut dice, at) {
+            for request in Self::fill_key(&mut dice, at).into_iter().filter(|it| it[0] != b"PEXPIRE") {
                 client.run_args(&Vec::from_iter(request.iter().map(Vec::as_slice)));
             }
             client.send(&[b"DUMP", key.as_bytes()]);
@@ -98,16 +100,16 @@ impl Workload {
         client.run_args(&[b"FUNCTION", b"LOAD", library("b").as_bytes()]);
         client.send(&[b"FUNCTION", b"DUMP"]);
         let functions = client.bulk().expect("a payload");
-        Self { dice, writes, reads, target, payloads, functions, step: 0, last_id: 0 }
+        Self { dice, favoured: Vec::new(), writes, reads, target, payloads, functions, step: 0, last_id: 0 }
     }
 
     /// Returns the names of all commands that write.
-    pub(super) fn write_commands(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn write_commands(&self) -> impl Iterator<Item = &str> {
         self.writes.iter().map(|known| known.name.as_str())
     }
 
     /// Returns requests that give all keys their values.
-    pub(super) fn fill(&mut self) -> Vec<Request> {
+    pub(crate) fn fill(&mut self) -> Vec<Request> {
         (self.step, self.last_id) = (0, 0);
         let mut all: Vec<_> = (0..KEYS.len()).flat_map(|at| Self::fill_key(&mut self.dice, at)).collect();
         all.push(vec!["FUNCTION".into(), "LOAD".into(), "REPLACE".into(), library("a").into()]);
@@ -133,7 +135,7 @@ impl Workload {
     }
 
     /// Returns the next requests: one alone, a transaction, a script, or a new value for a key.
-    pub(super) fn next_requests(&mut self) -> Vec<Request> {
+    pub(crate) fn next_requests(&mut self) -> Vec<Request> {
         let count = 1 + self.dice.below(4);
         let head: Request = match self.dice.below(20) {
             0..4 => {
@@ -156,6 +158,10 @@ impl Workload {
     fn request(&mut self) -> Request {
         let dice = &mut self.dice;
         let known = match dice.below(20) {
+            0..6 if !self.favoured.is_empty() => {
+                let name = &self.favoured[dice.below(self.favoured.len())];
+                self.writes.iter().find(|known| known.name == *name).expect("a write command")
+            }
             0..12 => &self.writes[dice.below(self.writes.len())],
             12 => &self.reads[dice.below(self.reads.len())],
             13 | 14 => {
