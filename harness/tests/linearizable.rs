@@ -3,6 +3,7 @@
 mod gate;
 mod members;
 mod operate;
+mod replies;
 mod seeded;
 mod stops;
 mod switch;

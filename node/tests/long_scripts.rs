@@ -54,7 +54,7 @@ fn a_node_answers_the_bus_during_a_script() {
 }
 
 #[test]
-fn a_script_gets_no_reply_if_its_slot_was_lost_meanwhile() {
+fn a_script_is_in_doubt_if_its_slot_was_lost_meanwhile() {
     let mut it = Occupied::until(1);
     let mut claim = it.peer.beat(Heartbeat::Pong);
     (claim.header.current_epoch, claim.header.config_epoch) = (Epoch(9), Epoch(9));
@@ -62,7 +62,7 @@ fn a_script_gets_no_reply_if_its_slot_was_lost_meanwhile() {
     it.mine.write_all(&encode(&claim)).expect("sent");
     // The claim waits, so the script is ended on another connection.
     assert!(Peer::new(8).says_and_is_heard(&mut connect(it.bus), &[]));
-    assert!(it.client.is_closed());
+    assert!(it.client.reply().starts_with("-INDOUBT "));
     it.node.wait_for("lost slots or the majority during a script");
     let mut other = it.node.client();
     wait_for("the claim is handled", || other.run("GET k").starts_with("-MOVED "));

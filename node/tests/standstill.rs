@@ -128,7 +128,7 @@ fn no_write_is_confirmed_if_its_slot_was_lost() {
     let [mut early, mut served, mut late] = it.held_clients();
     it.pong.header.slots.insert(key_slot(b"k"));
     it.answer();
-    assert!(early.is_closed() && served.is_closed());
+    assert!(early.reply().starts_with("-INDOUBT ") && served.reply().starts_with("-INDOUBT "));
     assert!(late.reply().starts_with("-MOVED "));
 }
 

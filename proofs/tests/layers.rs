@@ -79,7 +79,7 @@ const LAYERS: &[Layers] = &[
     Layers {
         package: "node",
         folder: "engine",
-        order: "databases < clients outbox session tracking call command < names needs < evict < reclaim sweep < limits < long_values propagate moves \
+        order: "databases held_parts < clients outbox session tracking call command < names needs < evict < reclaim sweep < limits < long_values propagate moves \
                 < slot_loads slowlog standstill < commit gate < monitor < pubsub < access blocked dispatch transaction imports < repeat < shutdown < scripts",
         // A session holds what its client waits for, and its open transaction.
         exceptions: &["engine/session.rs -> blocked", "engine/session.rs -> transaction"],
@@ -268,7 +268,7 @@ fn reads_info_itself(source: &str) -> bool {
 /// A second reader gives "linked" or "loading" a second meaning, and then commands disagree.
 #[test]
 fn the_tool_reads_info_through_one_module() {
-    const EXCEPTIONS: [&str; 5] = [
+    const EXCEPTIONS: [&str; 6] = [
         // It counts keys inside a transaction.
         "admin/manager/hidden.rs",
         // These need the raw reply: each replica's offset, a refusal, a new connection, each database.
@@ -276,6 +276,8 @@ fn the_tool_reads_info_through_one_module() {
         "admin/reshard/guard/mod.rs",
         "admin/reshard/peer.rs",
         "admin/reshard/scan.rs",
+        // It reads a long section in place of refused counts.
+        "admin/reshard/withheld.rs",
     ];
     assert!(reads_info_itself("node.says(\n\"loading\", \"1\")"));
     let source = Crate::read("harness");

@@ -121,6 +121,7 @@ fn is_found(mistake: Mistake, name: &str, why: &str) {
 fn the_seeded_faults_of_the_gate_are_found() {
     is_found(Mistake::ReadsSkipGate, "reads", LOST);
     is_found(Mistake::DeposedMasterAnswers, "reads", LOST);
+    is_found(Mistake::OutsiderShowsData, "reads", "shows data that lacks an answered write");
     is_found(Mistake::SkipsOwnFile, "gate", NOT_ALLOWED);
     is_found(Mistake::ConfirmsBeforeFile, "gate", NOT_ALLOWED);
     is_found(Mistake::CountsOtherView, "ballot", NOT_ALLOWED);

@@ -34,6 +34,7 @@ mod session;
 mod setslot;
 mod sizes;
 mod waits;
+mod withheld;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

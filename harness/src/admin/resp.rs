@@ -15,6 +15,9 @@ pub(crate) use paced::SILENCE;
 use paced::{HasVanished, Paced};
 pub use tls::{Tls, TlsOptions};
 
+/// The code of the error of a request that may or may not take effect.
+pub(crate) const IN_DOUBT: &str = "INDOUBT";
+
 /// A reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Value {

@@ -91,12 +91,12 @@ fn tell(summary: &Summary) {
     }
     let (rounds, (begun, moved)) = (summary.rounds.values().map(|it| it.0).sum::<u64>(), summary.handovers);
     out::line(format_args!(
-        "{rounds} rounds with {} requests, of which {} writes got no reply. {moved} of {begun} hand-overs moved their \
+        "{rounds} rounds with {} requests, of which {} writes stayed in doubt. {moved} of {begun} hand-overs moved their \
          slot. {} steps of the nodes were replayed through the model.",
         summary.requests, summary.in_doubt, summary.steps
     ));
     out::line(format_args!(
-        "Histories that are not linearizable: {}. Outages of more than two node timeouts that no fault excuses: {}. \
+        "Histories that are not linearizable: {}. Long outages and late replies that no fault excuses: {}. \
          Other failures: {}.",
         summary.illegal.len(),
         summary.late.len(),

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use slotproof_model::{SLOTS, Slot, key_slot};
 
-use crate::admin::resp::{Connection, Value};
+use crate::admin::resp::{Connection, IN_DOUBT, Value};
 
 /// How long a request is redirected or repeated before it counts as refused.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -61,7 +61,7 @@ pub enum Answer {
     /// The request was not executed. Holds the error of the node that serves the key, or the last
     /// error before the time ran out.
     Refused(String),
-    /// The request was sent, but no reply came. It may have been executed, or may still be.
+    /// The request was sent, but no reply came, or INDOUBT. It may have been executed, or may still be.
     Unknown(String),
 }
 
@@ -192,6 +192,7 @@ impl Client {
                         self.connections.remove(&node);
                         return Answer::Unknown(e.to_string());
                     }
+                    Ok(Value::Error(error)) if error.starts_with(IN_DOUBT) => return Answer::Unknown(error),
                     Ok(Value::Error(error)) => {
                         let next = self.next(&error, slot);
                         (error, next)

@@ -1,7 +1,26 @@
 //! When a reply may leave. Each part of a client's output has a [`Requirement`], and the server has one
 //! [`CommitPoint`], which meets it sooner or later. [`Progress`] is what a master knows of one replica.
 
+use std::collections::VecDeque;
+
 use super::durability::Log;
+use crate::pace::{CRON_MS, Millis};
+
+/// A reply waits this long for the gate, and then gets an error. Clients repeat a request after their
+/// timeout, so that a write would run twice. The shortest common timeout is the 2 s of Jedis.
+pub const LONGEST_HOLD_MS: Millis = 1100;
+
+/// What a request has done, besides reading.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Impact {
+    /// Nothing, so its client may repeat it.
+    #[default]
+    None,
+    /// Something outside the data, such as publishing a message.
+    Outside,
+    /// It has changed the data.
+    Change,
+}
 
 /// What a part of a client's output waits for. The default waits for nothing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -29,6 +48,47 @@ impl Requirement {
             && self.is_write >= other.is_write
             && self.is_doubted >= other.is_doubted
             && other.verdict.is_none()
+    }
+
+    /// Returns the least requirement that covers both. It keeps the verdict of this one.
+    #[must_use]
+    pub fn and(&self, other: &Self) -> Self {
+        Self {
+            written: self.written.max(other.written),
+            seen: self.seen.max(other.seen),
+            mark: self.mark.max(other.mark),
+            is_write: self.is_write || other.is_write,
+            is_doubted: self.is_doubted || other.is_doubted,
+            verdict: self.verdict,
+        }
+    }
+}
+
+/// Finds the marks that were given out more than [`LONGEST_HOLD_MS`] ago.
+#[derive(Clone, Debug, Default)]
+pub struct HoldClock {
+    looked: Millis,
+    /// For how long the node has run. After a standstill of its own, the confirmations are still in its sockets.
+    ran: Millis,
+    /// The last mark at some recent times, oldest first.
+    recent: VecDeque<(u64, Millis)>,
+    overdue: u64,
+}
+
+impl HoldClock {
+    /// Notes the last mark that was given out, and returns the last overdue one. The shell asks at each cron.
+    pub fn look(&mut self, now: Millis, last_mark: u64) -> u64 {
+        self.ran += now.saturating_sub(core::mem::replace(&mut self.looked, now)).min(2 * CRON_MS);
+        if self.recent.back().is_none_or(|(_, at)| self.ran - at >= CRON_MS / 2) {
+            self.recent.push_back((last_mark, self.ran));
+        }
+        while let Some(&(mark, at)) = self.recent.front()
+            && self.ran - at >= LONGEST_HOLD_MS
+        {
+            self.overdue = mark;
+            self.recent.pop_front();
+        }
+        self.overdue
     }
 }
 
@@ -113,5 +173,18 @@ impl LeastReplicas {
     /// Whether a master refuses writes, with this result of [`Self::good`].
     pub fn refuses(self, good: Option<i64>) -> bool {
         good.is_some_and(|good| good < self.count)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_mark_has_its_own_time_and_a_standstill_does_not_count() {
+        let mut clock = HoldClock::default();
+        let overdue = Vec::from_iter((1..=14).map(|cron| clock.look(cron * CRON_MS, cron)));
+        assert_eq!(overdue[10..], [0, 1, 2, 3]);
+        assert_eq!(clock.look(60_000, 14), 5);
     }
 }

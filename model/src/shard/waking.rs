@@ -31,7 +31,7 @@ pub struct Waking {
 pub struct WakingVerdict {
     /// New writes wait, and so do the replies to those that have run.
     pub holds_writes: bool,
-    /// The writes that have run may be lost, so their replies are never sent.
+    /// The writes that have run may be lost, so errors replace their replies.
     pub drops_replies: bool,
     /// The [`Waking`] is over.
     pub is_over: bool,

@@ -21,6 +21,8 @@ pub struct Duty {
     view: Option<Stamp>,
     copy: u64,
     is_replica: bool,
+    /// Whether it is a member, and does not suspect the master of its view.
+    is_in_touch: bool,
     /// Whether it is a master with a view, and whether that view has its copy as the master.
     is_master: bool,
     leads: bool,
@@ -60,6 +62,7 @@ impl NodeState {
         };
         Duty {
             view: Some(record.view.stamp),
+            is_in_touch: self.is_member() && self.reaches(&record.view.master.node),
             is_master: self.is_master(),
             leads: self.is_master() && self.leads_view(),
             replicas: if self.is_master() { record.view.replicas.clone() } else { Vec::new() },
@@ -108,7 +111,7 @@ pub struct Gate {
 
 impl Gate {
     /// Takes a new duty. Returns true if the held output must never leave, because the node has been deposed.
-    /// Its connections are closed: an error would tell a client that nothing has happened.
+    /// Errors replace it, and that of a write says that it may or may not take effect.
     #[must_use]
     pub fn set_duty(&mut self, duty: Duty) -> bool {
         let (old, has_returned) = (&self.duty, duty.view.is_none() && !duty.is_replica);
@@ -167,6 +170,16 @@ impl Gate {
         self.duty.is_master
     }
 
+    /// Whether a replica must show no data. One that is no member may lack acknowledged writes. One that suspects
+    /// its master or does not read its stream may have been dropped, or may have writes that a new master lacks.
+    #[inline]
+    pub fn hides_data(&self, reads_stream: bool) -> bool {
+        self.has_view()
+            && self.duty.is_replica
+            && !(self.duty.is_in_touch && reads_stream)
+            && !mistake!(self.duty, OutsiderShowsData)
+    }
+
     /// Whether a node is a member beside this master.
     pub fn has_member(&self, node: NodeId) -> bool {
         self.duty.replicas.iter().any(|member| member.node == node)
@@ -184,6 +197,11 @@ impl Gate {
         }
         self.is_due = true;
         self.written + 1
+    }
+
+    /// Returns the last mark that [`Self::next_mark`] has given out.
+    pub fn last_mark(&self) -> u64 {
+        self.written + u64::from(self.is_due)
     }
 
     /// Whether the shell has to write a mark.

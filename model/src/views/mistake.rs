@@ -44,4 +44,6 @@ pub enum Mistake {
     ElectedAfterConsent,
     /// TAKEOVER keeps the slots that other nodes report as moved.
     TakeoverKeepsMovedSlots,
+    /// A replica shows its data although it is no member, or does not read its master's stream.
+    OutsiderShowsData,
 }

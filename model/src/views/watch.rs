@@ -18,6 +18,8 @@ use crate::types::id::NodeId;
 
 /// An idle replica acknowledges once in this time.
 const BETWEEN_ACKS_MS: Millis = 1000;
+/// A master drops a member after this time at most, so that the ballot ends before held replies get errors.
+const LONGEST_LAG_MS: Millis = 600;
 /// How long a ballot waits for the copies that it is to add. Clients wait meanwhile.
 const CATCH_UP_MS: Millis = 250;
 /// A replica that has been a member for this long is added again at once after its next failure.
@@ -101,7 +103,7 @@ impl Watch {
         core.wants_views() && !core.has_named_copy() && is_filed
     }
 
-    /// Returns for how long a master holds output before it closes the connections.
+    /// Returns for how long a master holds messages before it closes their connections.
     pub fn longest_hold_ms(node_timeout_ms: Millis) -> Millis {
         node_timeout_ms + 2 * patience_ms(0, node_timeout_ms)
     }
@@ -281,7 +283,7 @@ impl Watch {
         {
             *awaited = latest;
         }
-        feed.is_some_and(|feed| !feed.is_online) || facts.now - awaited.1 > patience
+        feed.is_some_and(|feed| !feed.is_online) || facts.now - awaited.1 > patience.min(LONGEST_LAG_MS)
     }
 
     /// Returns the replicas that are ready to become members. One that I suspect would depose me, and one that

@@ -484,6 +484,9 @@ impl Cluster {
             return self.links.get(number).is_some();
         }
         wire::drop_foreign_flags(&mut message);
+        if self.defers_failover(server, &message) {
+            return true;
+        }
         self.prepare_manual_failover(server, &message);
         // A vote must not elect a replica that has dropped its data since the last cron.
         if self.core.is_ahead_of_me(&message.header) || matches!(message.body, Body::AuthAck) {

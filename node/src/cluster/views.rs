@@ -5,8 +5,9 @@ use std::rc::Rc;
 
 use slotproof_model::migration::JobInput;
 use slotproof_model::pace::CRON_MS;
+use slotproof_model::shard::commit::HoldClock;
 use slotproof_model::views::{Effect, Facts, Feed, Files, Input, Watch};
-use slotproof_model::{Command, NodeState};
+use slotproof_model::{Body, Command, Message, NodeState};
 use tokio::task::spawn_local;
 
 use super::bus::clocks::Millis;
@@ -32,6 +33,7 @@ pub(super) struct Watching {
     /// The oldest mark for which output waits, and for how long it has done so while this node ran.
     held: Option<(u64, Millis)>,
     looked: Millis,
+    hold_clock: HoldClock,
     next_naming: Millis,
 }
 
@@ -103,11 +105,20 @@ impl Cluster {
     pub(super) fn pass_duty_on(&mut self, server: &mut Server<'_>) {
         if self.core.knows_views() {
             server.control.set_duty(self.core.duty(self.unsaved.is_none()));
+            server.warn_readers();
             let views = &mut server.control.views;
             if !std::mem::replace(&mut views.is_urgent, Watch::is_urgent(&self.core)) && views.is_urgent {
                 views.wake.notify_one();
             }
         }
+    }
+
+    /// Whether a message asks for a planned failover while replies to writes are held. The core does not get it
+    /// then, as if it were lost. The replica repeats it at each cron.
+    pub(super) fn defers_failover(&self, server: &mut Server<'_>, message: &Message) -> bool {
+        matches!(message.body, Body::ManualFailoverStart)
+            && self.core.peer(&message.header.sender).is_some_and(|it| it.master == Some(self.core.me()))
+            && server.drains_before_failover()
     }
 
     /// Tells the core the value of `cluster-linearizable`.
@@ -200,15 +211,16 @@ impl Cluster {
         }
     }
 
-    /// Closes the connections that have waited for longer than a failover takes, so that their clients look
-    /// for another master.
+    /// Gives errors to the replies that have waited for too long. Messages wait for as long as a failover takes.
+    /// Their connections are closed then, so that their clients look for another master.
     fn watch_held_output(&mut self, control: &mut Control, now: Millis) {
+        control.note_overdue_mark(self.watching.hold_clock.look(now, control.commit.gate.last_mark()));
         let passed = (now - std::mem::replace(&mut self.watching.looked, now)).min(2 * CRON_MS);
         let waited =
             |mark| self.watching.held.filter(|(before, _)| *before == mark).map_or(0, |(_, ms)| ms + passed);
         self.watching.held = control.oldest_held_mark().map(|mark| (mark, waited(mark)));
         if self.watching.held.take_if(|(_, ms)| *ms > Watch::longest_hold_ms(self.node_timeout)).is_some() {
-            control.close_held_connections("the members of my shard do not confirm them");
+            control.give_up_at_gate(u64::MAX, true, "the members of my shard do not confirm it");
         }
     }
 }

@@ -3,6 +3,8 @@
 use std::collections::HashSet;
 use std::fmt::Write;
 
+use slotproof_model::{SLOTS, Slot};
+
 use super::{Spec, introspect, replication};
 use crate::config::key;
 use crate::data::Keyspace;
@@ -50,6 +52,11 @@ fn info(call: &mut Call<'_>) {
         }
         let _ = write!(out, "# {name}\r\n");
         section(call, &mut out);
+    }
+    // Not even `everything` includes this long section.
+    if has("slotkeys") && call.control.cluster.is_some() {
+        out.push_str(if out.is_empty() { "# Slotkeys\r\n" } else { "\r\n# Slotkeys\r\n" });
+        slot_keys_section(call, &mut out);
     }
     call.reply.verbatim(out);
 }
@@ -420,6 +427,13 @@ fn keyspace_section(call: &Call<'_>, out: &mut String) {
             hashes => write!(out, ",subexpiry={hashes}\r\n"),
         };
     }
+}
+
+/// Tells what the memory has in each slot, also while the node refuses COUNTKEYSINSLOT.
+fn slot_keys_section(call: &Call<'_>, out: &mut String) {
+    let count = |slot| (slot, call.data.dbs[0].slot_len(Slot::new(slot)));
+    let counts = (0..SLOTS).map(count).filter(|(_, keys)| *keys > 0);
+    lines!(out, "slot_keys": Vec::from_iter(counts.map(|(slot, keys)| format!("{slot}={keys}"))).join(","));
 }
 
 /// Returns the memory of the machine in bytes (Linux only, 0 elsewhere).

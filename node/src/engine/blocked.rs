@@ -10,8 +10,10 @@ use std::ops::Bound::{Excluded, Unbounded};
 use std::time::Instant;
 
 use slotproof_model::Route;
+use slotproof_model::shard::commit::Impact;
 
-use super::dispatch::{finish_reply, note_end};
+use super::dispatch::{finish_reply, note_end, note_impact};
+use super::held_parts::IN_DOUBT;
 use super::{Call, Close, Command, Flag, Place, Server, Session};
 use crate::data::{Keyspace, ValueRef};
 use crate::resp::{Args, OwnedArgs, Reply};
@@ -304,6 +306,7 @@ impl Server<'_> {
             self.propagate_command(command, args, before);
             self.control.propagation.group(first);
         }
+        note_impact(self, client, command, requests);
         let took = begun.elapsed();
         note_end(self, client, &mut reply, command, args, took);
         self.control.slot_loads.add(command, args, took, reply.mark().saturating_sub(mark));
@@ -313,15 +316,16 @@ impl Server<'_> {
             outbox.doubt_writes();
         }
         self.control.clients[client].outbox.shows_data = true;
-        self.give_reply(client, reply, mark);
+        self.give_reply(client, reply, mark, true);
         self.hold_output(client, unsent, requests);
         true
     }
 
     /// Hands a waiting client the reply that it has waited for, and lets it go on.
-    fn give_reply(&mut self, client: Place, mut reply: Reply, mark: usize) {
+    fn give_reply(&mut self, client: Place, mut reply: Reply, mark: usize, may_be_held: bool) {
         let session = &mut self.control.clients[client];
-        finish_reply(session, &mut reply, mark);
+        finish_reply(session, &mut reply, mark, may_be_held && !session.is_peer());
+        session.outbox.owes_doubt = false;
         session.outbox.take_back(reply);
         session.outbox.wake.notify_one();
         self.check_output(client);
@@ -378,14 +382,15 @@ impl Server<'_> {
         let wait = self.end_key_wait(client);
         self.control.clients[client].blocked = None;
         // It says that the keys have had nothing for the client.
-        self.control.clients[client].outbox.shows_data |= why == Unblocked::TimedOut && wait.is_some();
+        let shows_data = why == Unblocked::TimedOut && wait.is_some();
+        self.control.clients[client].outbox.shows_data |= shows_data;
         if let Some(code) = reply.take_failure() {
             if let Some(wait) = wait {
                 self.control.stats.of(wait.command.id).failed += 1;
             }
             self.control.stats.failed(code);
         }
-        self.give_reply(client, reply, mark);
+        self.give_reply(client, reply, mark, shows_data);
         true
     }
 
@@ -406,14 +411,16 @@ impl Server<'_> {
         session.blocked = None;
         let mut reply = session.outbox.lend();
         let mark = reply.mark();
+        let is_write = session.outbox.impact == Impact::Change;
         match result {
+            _ if is_write && session.outbox.owes_doubt => reply.error(IN_DOUBT),
             Err(why) if !ignores_errors => reply.error(why),
             _ => reply.ok(),
         }
         if let Some(code) = reply.take_failure() {
             self.control.stats.failed(code);
         }
-        self.give_reply(client, reply, mark);
+        self.give_reply(client, reply, mark, is_write);
     }
 
     /// Lets a client wait for its OK until another thread has freed what is deleted now. Returns false
@@ -467,6 +474,13 @@ impl Server<'_> {
             if let Some(text) = text.filter(|_| route != Route::TryAgain) {
                 self.unblock(client, Unblocked::Refused(&format!("-{text}")));
             }
+        }
+    }
+
+    /// Gives an error to all clients that wait for keys.
+    pub(super) fn refuse_key_waits(&mut self, error: &str) {
+        for client in self.control.queues.places() {
+            self.unblock(client, Unblocked::Refused(error));
         }
     }
 

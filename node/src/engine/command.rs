@@ -130,17 +130,20 @@ const LISTS_SLOT: u32 = 1 << 27;
 const USES_DATA: u32 = 1 << 28;
 /// The bit of [`Command::changes_role`].
 const CHANGES_ROLE: u32 = 1 << 29;
+/// The bit of [`Command::acts_outside`].
+const ACTS_OUTSIDE: u32 = 1 << 30;
 
 /// The commands, with all their subcommands, whose replies neither show data nor acknowledge a change of it.
-/// A server whose replies wait must still answer them, or nobody could see why, and end the wait. Numbers of
-/// keys are among them, because an operator compares those in a shard that has stopped.
-const WITHOUT_DATA: &str = "acl asking auth bgrewriteaof bgsave client cluster command config dbsize discard echo \
+/// A server whose replies wait must still answer them, or nobody could see why, and end the wait. All other
+/// commands of the table count as showing data. An operator compares stopped nodes by INFO.
+const WITHOUT_DATA: &str = "acl asking auth bgrewriteaof bgsave client cluster command config discard echo \
     failover function|kill function|stats hello info lastsave latency memory|doctor memory|help \
-    memory|malloc-stats memory|purge memory|stats module monitor multi ping psubscribe psync pubsub \
+    memory|malloc-stats memory|purge memory|stats module monitor multi ping psubscribe psync publish pubsub \
     punsubscribe quit readonly readwrite replconf replicaof reset role save script select shutdown slaveof \
-    slowlog ssubscribe subscribe sunsubscribe sync time unsubscribe unwatch watch";
+    slowlog spublish ssubscribe subscribe sunsubscribe sync time unsubscribe unwatch watch";
 /// The exceptions among the subcommands of CLUSTER. The slots of a shard count as its data.
-const WITH_DATA: &str = "addslots addslotsrange delslots delslotsrange flushslots getkeysinslot";
+const WITH_DATA: &str = "addslots addslotsrange countkeysinslot delslots delslotsrange flushslot flushslots \
+    getkeysinslot slot-stats";
 
 /// A property of a command that is checked often.
 #[derive(Clone, Copy, Debug)]
@@ -294,6 +297,8 @@ impl Command {
         let flags = if full_name == "cluster|getkeysinslot" { flags | LISTS_SLOT } else { flags };
         let changes_role = matches!(full_name, "cluster|failover" | "cluster|replicate" | "cluster|reset");
         let flags = if changes_role { flags | CHANGES_ROLE } else { flags };
+        let acts_outside = listed("admin") || matches!(full_name, "migrate" | "publish" | "spublish");
+        let flags = if acts_outside { flags | ACTS_OUTSIDE } else { flags };
         let is_in = |list: &str, name: &str| list.split(' ').any(|it| it == name);
         let (container, sub) = full_name.split_once('|').unwrap_or((full_name, ""));
         let is_without_data = (is_in(WITHOUT_DATA, container) || is_in(WITHOUT_DATA, full_name))
@@ -349,6 +354,12 @@ impl Command {
     #[inline]
     pub(crate) fn uses_data(&self) -> bool {
         self.flags & USES_DATA != 0
+    }
+
+    /// Whether it may have an effect although it changes no data.
+    #[inline]
+    pub(super) fn acts_outside(&self) -> bool {
+        self.flags & ACTS_OUTSIDE != 0
     }
 
     /// Whether it deletes the keys of all slots.

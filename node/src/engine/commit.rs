@@ -3,20 +3,20 @@
 //! Each reply that a request or a wait produces passes [`Server::hold_output`], and all output leaves
 //! behind [`Control::release_output`].
 
-use std::collections::VecDeque;
 use std::io;
 use std::task::Poll;
 
 use slotproof_model::shard::commit::{CommitPoint, Requirement};
 use slotproof_model::views::Gate;
 
+use super::outbox::GivenUp;
 use super::{Close, Control, Place, Server};
 
 /// The clients whose output waits for the commit point.
 #[derive(Debug, Default)]
 pub(crate) struct Commit {
-    /// Each has one entry for each requirement, in their order. It may have gone.
-    pub(super) waiting: VecDeque<(Requirement, Place)>,
+    /// Each has one entry, with its id. It may have gone.
+    waiting: Vec<(Place, u64)>,
     /// The commit point at which they were last looked at.
     point: CommitPoint,
     /// What a linearizable shard has confirmed.
@@ -44,11 +44,11 @@ impl Control {
     /// Adds the next mark of a linearizable shard to what a client's output needs.
     #[inline]
     fn with_mark(&mut self, client: Place, needs: Requirement) -> Requirement {
-        let session = &self.clients[client];
+        let session = &mut self.clients[client];
+        let is_write = std::mem::take(&mut session.outbox.has_change);
         if !self.commit.gate.holds_output() || session.is_peer() {
             return needs;
         }
-        let is_write = session.outbox.answers_write;
         Requirement { mark: self.next_mark(is_write), is_write, ..needs }
     }
 
@@ -73,8 +73,9 @@ impl Control {
     /// Returns whether the output waits, and has not waited for as much before.
     fn hold(&mut self, client: Place, from: usize, needs: Requirement) -> bool {
         let is_new = !self.commit_point().meets(&needs) && self.clients[client].outbox.hold(from, needs);
-        if is_new {
-            self.commit.waiting.push_back((needs, client));
+        let session = &mut self.clients[client];
+        if is_new && !std::mem::replace(&mut session.outbox.is_listed, true) {
+            self.commit.waiting.push((client, session.id));
         }
         is_new
     }
@@ -89,12 +90,37 @@ impl Control {
         }
     }
 
-    /// Closes the clients whose output waits for the commit point, because it will never meet them.
+    /// Returns the clients whose output may wait for the commit point.
+    pub(super) fn waiting_clients(&self) -> impl Iterator<Item = Place> {
+        let is_there =
+            |(client, id): &&(Place, u64)| self.clients.get(*client).is_some_and(|it| it.id == *id);
+        self.commit.waiting.iter().filter(is_there).map(|(client, _)| *client)
+    }
+
+    /// Gives up all output that waits for the commit point, because it will never meet them.
     pub(crate) fn drop_held_output(&mut self) {
-        for (_, client) in std::mem::take(&mut self.commit.waiting) {
-            if self.clients.get(client).is_some_and(|session| session.outbox.has_waits()) {
-                self.clients[client].kill();
+        for client in Vec::from_iter(self.waiting_clients()) {
+            self.release_output(client);
+            if self.clients[client].outbox.has_waits() {
+                self.give_up_output(client);
             }
+        }
+    }
+
+    /// Replaces the held replies of a client by errors. Its connection stays if possible, because clients
+    /// repeat their requests after a closed one.
+    pub(super) fn give_up_output(&mut self, client: Place) {
+        let session = &mut self.clients[client];
+        if session.is_peer() {
+            return session.kill();
+        }
+        match session.outbox.give_up() {
+            GivenUp::Answered => {}
+            GivenUp::LostMessages if session.close != Close::Now => {
+                session.close = Close::AfterReply;
+                self.end_subscriptions(client);
+            }
+            GivenUp::LostMessages | GivenUp::Broken => session.kill(),
         }
     }
 }
@@ -118,6 +144,11 @@ impl Server<'_> {
         }
         control.judge_output(client);
         self.hold_answer(client, from);
+        let outbox = &mut self.control.clients[client].outbox;
+        outbox.has_change = false;
+        if outbox.is_condemned() {
+            self.control.give_up_output(client);
+        }
     }
 
     /// Sends the output that the commit point meets now.
@@ -131,12 +162,16 @@ impl Server<'_> {
             return;
         }
         let mut waiting = std::mem::take(&mut self.control.commit.waiting);
-        waiting.retain(|(needs, client)| {
-            let is_met = point.meets(needs);
-            if is_met {
-                self.send_released(*client);
+        waiting.retain(|&(client, id)| {
+            let Some(session) = self.control.clients.get(client).filter(|it| it.id == id) else {
+                return false;
+            };
+            if session.outbox.first_need().is_none_or(|needs| point.meets(needs)) {
+                self.send_released(client);
             }
-            !is_met
+            let outbox = &mut self.control.clients[client].outbox;
+            outbox.is_listed = outbox.first_need().is_some();
+            outbox.is_listed
         });
         waiting.append(&mut self.control.commit.waiting);
         self.control.commit.waiting = waiting;
@@ -147,18 +182,22 @@ impl Server<'_> {
     pub(crate) fn send_released(&mut self, client: Place) {
         let Some(session) = self.control.clients.get(client) else { return };
         let is_simple = session.close == Close::Open && session.queued_input == 0;
-        let stream = session.stream.clone().filter(|_| is_simple);
-        let is_sent = stream.is_some_and(|stream| {
+        let is_sent = is_simple && self.send_now(client);
+        let outbox = &self.control.clients[client].outbox;
+        if !is_sent || outbox.unsent() > 0 {
+            outbox.wake.notify_one();
+        }
+    }
+
+    /// Sends as much of a client's output as its socket takes. Returns false if it has none that works.
+    pub(super) fn send_now(&mut self, client: Place) -> bool {
+        self.control.clients[client].stream.clone().is_some_and(|stream| {
             let mut stream = stream.borrow_mut();
             let write = |bytes: &[u8]| match stream.try_write(bytes) {
                 Err(e) if e.kind() == io::ErrorKind::WouldBlock => Poll::Pending,
                 written => Poll::Ready(written),
             };
             self.send_output(client, write).is_ok()
-        });
-        let outbox = &self.control.clients[client].outbox;
-        if !is_sent || outbox.unsent() > 0 {
-            outbox.wake.notify_one();
-        }
+        })
     }
 }

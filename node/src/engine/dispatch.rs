@@ -5,9 +5,11 @@ use std::time::{Duration, Instant};
 
 use slotproof_model::migration::JobInput;
 use slotproof_model::pace::CRON_MS;
+use slotproof_model::shard::commit::Impact;
 use slotproof_model::{RequestKind, Route, RouteTable, SLOTS, Slot, key_slot};
 
 use super::access::Origin;
+use super::gate::STUCK;
 use super::transaction::enqueue;
 use super::{
     Blocked, Call, Command, Data, Flag, Place, ReplyMode, Server, Session, Waiting, monitor, slowlog,
@@ -23,7 +25,7 @@ pub fn dispatch(server: &mut Server<'_>, client: Place, reply: &mut Reply, args:
         return server.import(client, reply, args);
     }
     let mut mark = reply.mark();
-    let mut keeps_asking = false;
+    let (mut keeps_asking, mut may_be_held) = (false, false);
     match accept(server, client, reply, args) {
         Some(command) if server.control.pause.is_some() && postpone(server, client, command) => {
             return false;
@@ -48,6 +50,16 @@ pub fn dispatch(server: &mut Server<'_>, client: Place, reply: &mut Reply, args:
                 if waits_for_stream(server, client, command, args) {
                     return false;
                 }
+                if server.control.is_gate_stuck() && writes_now(&server.control.clients[client], command) {
+                    turn_away(server, client, reply, command, STUCK);
+                    break 'run;
+                }
+            } else if server.control.hides_data()
+                && !server.control.clients[client].repeats
+                && let Some(text) = server.control.refusal_of_hidden(client, command, args)
+            {
+                turn_away(server, client, reply, command, &text);
+                break 'run;
             }
             if command.moves_slot() {
                 match step_of_move(server, client, command, args) {
@@ -73,6 +85,8 @@ pub fn dispatch(server: &mut Server<'_>, client: Place, reply: &mut Reply, args:
                     command.has(Flag::Write) || command.has(Flag::MayPropagate) || command.has(Flag::IsExec);
                 session.outbox.answers_write |= may_write;
                 session.outbox.shows_data |= command.uses_data();
+                may_be_held = command.uses_data() && !session.is_peer();
+                may_be_held &= may_write || server.control.may_hold_reads();
                 let first = server.control.propagation.mark();
                 run(server, client, reply, command, args);
                 // A command that only reads may delete expired keys, which need no transaction.
@@ -106,7 +120,7 @@ pub fn dispatch(server: &mut Server<'_>, client: Place, reply: &mut Reply, args:
         tracker.is_excepted &= session.multi.is_some() || session.last_command.starts_with("client|");
     }
     if session.blocked.is_none() {
-        finish_reply(session, reply, mark);
+        finish_reply(session, reply, mark, may_be_held);
     }
     session.outbox.follow(reply);
     // While a script runs, its client and others that are served meanwhile must not take its keys.
@@ -117,8 +131,9 @@ pub fn dispatch(server: &mut Server<'_>, client: Place, reply: &mut Reply, args:
     true
 }
 
-/// Removes a reply that the client does not want (CLIENT REPLY).
-pub(super) fn finish_reply(session: &mut Session, reply: &mut Reply, mark: usize) {
+/// Removes a reply that the client does not want (CLIENT REPLY). If it `may_be_held`, the outbox notes where
+/// it is.
+pub(super) fn finish_reply(session: &mut Session, reply: &mut Reply, mark: usize, may_be_held: bool) {
     match session.reply_mode {
         ReplyMode::On => {}
         ReplyMode::SkipNext => session.reply_mode = ReplyMode::Skip,
@@ -128,6 +143,7 @@ pub(super) fn finish_reply(session: &mut Session, reply: &mut Reply, mark: usize
             session.reply_mode = ReplyMode::On;
         }
     }
+    session.outbox.note_reply(reply, if may_be_held { mark } else { reply.mark() });
 }
 
 /// Whether a command waits for the end of CLIENT PAUSE.
@@ -141,15 +157,16 @@ fn postpone(server: &mut Server<'_>, client: Place, command: &'static Command) -
     waits
 }
 
-/// Whether a read at a linearizable master waits for the end of a pause, because it needs a mark or a deletion
-/// in the stream.
+/// Whether a request at a linearizable master waits for the end of a pause, because it needs a mark or a
+/// deletion in the stream. A write also waits while the earlier ones are confirmed for a planned failover.
 fn waits_for_stream(server: &mut Server<'_>, client: Place, command: &Command, args: Args<'_>) -> bool {
     let session = &server.control.clients[client];
     let waits = !session.is_peer()
         && server.control.scripts.run.is_none()
-        && runs_any(session, command, args, |command, args| {
-            server.control.replication.awaits_successor() || server.meets_undeleted_key(command, args)
-        });
+        && (server.data.now_ms < server.control.views.drains_until_ms && writes_now(session, command)
+            || runs_any(session, command, args, |command, args| {
+                server.control.replication.awaits_successor() || server.meets_undeleted_key(command, args)
+            }));
     if waits {
         let until_ms = Some(server.data.now_ms.saturating_add_unsigned(CRON_MS));
         server.control.clients[client].blocked = Some(Blocked { why: Waiting::Pause, until_ms });
@@ -290,7 +307,7 @@ pub(crate) fn run(
         server.expire_named_keys(command, args);
     }
     let before = server.control.propagation.is_read().then(|| server.data.changes());
-    let mark = reply.mark();
+    let (mark, requests) = (reply.mark(), server.control.propagation.requests());
     (command.spec.run)(&mut Call {
         args,
         command,
@@ -307,6 +324,7 @@ pub(crate) fn run(
     if let Some(before) = before {
         server.propagate_command(command, args, before);
     }
+    note_impact(server, client, command, requests);
     if !server.control.saves.journals.open.is_empty()
         && server.control.clients[client].repeats
         && !reply.since(mark).starts_with(b"-")
@@ -342,6 +360,22 @@ pub(crate) fn run(
         }
         let event = if command.has(Flag::Fast) { "fast-command" } else { "command" };
         server.spike(event, begun);
+    }
+}
+
+/// Notes what a command has done. `requests` is how many requests had been propagated before it.
+#[inline]
+pub(super) fn note_impact(server: &mut Server<'_>, client: Place, command: &Command, requests: u64) {
+    let control = &mut *server.control;
+    // The commands of a script come here one by one. Only a linearizable master records each change.
+    let may_have_changed = command.has(Flag::Write)
+        && !command.has(Flag::IsScript)
+        && (control.propagation.requests() != requests
+            || !(control.commit.gate.holds_output() && control.aof.gathers()));
+    if may_have_changed {
+        control.clients[client].outbox.note_impact(Impact::Change);
+    } else if command.acts_outside() {
+        control.clients[client].outbox.note_impact(Impact::Outside);
     }
 }
 
@@ -439,12 +473,7 @@ fn accept(
             session.blocked = Some(FOR_JOB);
             return None;
         }
-        if command.has(Flag::IsExec) {
-            session.multi = None;
-            server.unwatch(client);
-        } else if let Some(multi) = &mut session.multi {
-            multi.doomed = true;
-        }
+        end_transaction(server, client, command);
         match route {
             Route::Ask(..) => server.answer_ask(client, reply, &format!("-{text}")),
             _ => reply.error(format!("-{text}")),
@@ -559,6 +588,30 @@ fn refuse(
     }
     note_refusal(server, reply, command);
     None
+}
+
+/// Refuses a request that may succeed later or elsewhere. EXEC gets this error too, and not EXECABORT.
+fn turn_away(
+    server: &mut Server<'_>,
+    client: Place,
+    reply: &mut Reply,
+    command: &'static Command,
+    text: &str,
+) {
+    end_transaction(server, client, command);
+    reply.error(text);
+    note_refusal(server, reply, Some(command));
+}
+
+/// Ends the transaction of a refused EXEC, and dooms that of another refused command.
+fn end_transaction(server: &mut Server<'_>, client: Place, command: &Command) {
+    let session = &mut server.control.clients[client];
+    if command.has(Flag::IsExec) {
+        session.multi = None;
+        server.unwatch(client);
+    } else if let Some(multi) = &mut session.multi {
+        multi.doomed = true;
+    }
 }
 
 /// Counts a refusal.

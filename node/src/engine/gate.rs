@@ -1,14 +1,24 @@
-//! Drives the [gate](slotproof_model::views::Gate) of a linearizable shard: it writes the marks, and ends the
-//! connections whose output will never pass.
+//! Drives the [gate](slotproof_model::views::Gate) of a linearizable shard: it writes the marks, gives up the
+//! output that does not pass, and refuses the requests that the node must not serve.
 
 use std::rc::Rc;
 
+use slotproof_model::pace::CRON_MS;
+use slotproof_model::shard::commit::Impact;
 use slotproof_model::views::{Duty, Ticket};
+use slotproof_model::{Route, key_slot};
 use tokio::sync::Notify;
 
-use super::{Command, Control, Server};
+use super::{Command, Control, Flag, Place, Server};
 use crate::data::Overdue;
 use crate::resp::Args;
+
+/// The error of a write while replies get errors. Some clients repeat a whole pipeline after CLUSTERDOWN.
+pub(super) const STUCK: &str =
+    "-TRYAGAIN The members of this shard do not confirm writes, so this one has not run";
+/// The error of a replica that shows no data. Cluster clients look for the master after it.
+pub(super) const HIDDEN: &str =
+    "-MASTERDOWN This replica may lack acknowledged writes, or have lost ones. Ask the master of its shard";
 
 /// What the engine and the task of the views have for each other.
 #[derive(Debug, Default)]
@@ -23,6 +33,12 @@ pub(crate) struct ViewWork {
     pub(crate) is_unconfirmed: bool,
     /// Whether a peer knows of newer files than this node has loaded.
     pub(crate) has_old_files: bool,
+    /// The last mark for which replies have waited as long as they may.
+    overdue_mark: u64,
+    /// Until this Unix time in milliseconds writes wait, because a replica is about to take over.
+    pub(super) drains_until_ms: i64,
+    /// Whether the node has told its clients to drop their caches, and still has a reason for that.
+    has_emptied_caches: bool,
 }
 
 impl Control {
@@ -41,7 +57,7 @@ impl Control {
         }
         let mut gate = self.commit.gate.clone();
         if gate.set_duty(duty) {
-            self.close_held_connections("I am not the master any more");
+            self.give_up_at_gate(u64::MAX, true, "I am not the master any more");
             self.views.tickets.clear();
         }
         self.commit.gate = gate;
@@ -49,28 +65,67 @@ impl Control {
         self.wake_master_link();
     }
 
-    /// Closes the connections whose output waits for the gate. An error would say that nothing has happened.
-    pub(crate) fn close_held_connections(&mut self, why: &str) {
+    /// Gives up the output that waits for a mark up to `last`. A client that waits only for messages would
+    /// lose its connection, so it goes on waiting unless `with_messages` is set.
+    pub(crate) fn give_up_at_gate(&mut self, last: u64, with_messages: bool, why: &str) {
         let mut count = 0;
         for client in self.clients.places() {
             self.release_output(client);
-            let session = &mut self.clients[client];
-            if session.outbox.awaits_gate() && session.close != super::Close::Now {
-                session.outbox.condemn();
-                session.kill();
+            let outbox = &self.clients[client].outbox;
+            let is_due = outbox.awaits_gate() && outbox.awaited_mark().unwrap_or(u64::MAX) <= last;
+            if is_due && (with_messages || !outbox.holds_only_messages()) {
+                self.give_up_output(client);
                 count += 1;
             }
         }
-        self.commit.waiting.retain(|(needs, _)| needs.mark == 0);
         if count > 0 {
-            self.log
-                .warning(&format!("I close {count} connections with unconfirmed replies, because {why}."));
+            self.log.warning(&format!("I give up the unconfirmed output of {count} clients, because {why}."));
         }
+    }
+
+    /// Notes the last overdue mark, and gives errors to the replies that wait for it or an earlier one.
+    pub(crate) fn note_overdue_mark(&mut self, mark: u64) {
+        self.views.overdue_mark = mark;
+        if self.oldest_held_mark().is_some_and(|oldest| oldest <= mark) {
+            self.give_up_at_gate(mark, false, "the members of my shard have not confirmed it in time");
+        }
+    }
+
+    /// Whether an overdue mark has not passed. A write would only be in doubt then.
+    #[inline]
+    pub(super) fn is_gate_stuck(&self) -> bool {
+        self.commit.gate.passed().0 < self.views.overdue_mark
     }
 
     /// Returns the oldest mark for which the output of a client waits.
     pub(crate) fn oldest_held_mark(&self) -> Option<u64> {
-        self.commit.waiting.iter().map(|(needs, _)| needs.mark).find(|mark| *mark > 0)
+        self.waiting_clients().filter_map(|client| self.clients[client].outbox.awaited_mark()).min()
+    }
+
+    /// Whether this replica of a linearizable shard shows no data.
+    #[inline]
+    pub(super) fn hides_data(&self) -> bool {
+        self.commit.gate.has_view() && self.commit.gate.hides_data(self.reads_stream())
+    }
+
+    /// Returns the error for a request that would show the data of a replica that hides it.
+    #[cold]
+    pub(super) fn refusal_of_hidden(
+        &self,
+        client: Place,
+        command: &Command,
+        args: Args<'_>,
+    ) -> Option<String> {
+        let session = &self.clients[client];
+        let shows_data = match session.multi.as_ref().filter(|_| command.has(Flag::IsExec)) {
+            Some(multi) => multi.queue.iter().any(|(command, _)| command.uses_data()),
+            None => command.uses_data(),
+        };
+        let redirection = self.routes.as_ref().zip(command.keys(args).next()).and_then(|(routes, key)| {
+            let route = Route::Moved(key_slot(key), routes.owner(key_slot(key))?.id);
+            routes.error_text(route, session.is_at_main_port(&self.config))
+        });
+        shows_data.then(|| redirection.map_or(HIDDEN.into(), |text| format!("-{text}")))
     }
 
     /// Has the core told when a new mark has passed.
@@ -88,6 +143,34 @@ impl Control {
 }
 
 impl Server<'_> {
+    /// Whether a planned failover has to wait, because it would leave writes in doubt. New writes wait
+    /// meanwhile, for as long as the replica repeats its request.
+    pub(crate) fn drains_before_failover(&mut self) -> bool {
+        let control = &mut *self.control;
+        let holds_write = |client: Place| {
+            let outbox = &control.clients[client].outbox;
+            outbox.awaits_gate() && outbox.held_impact() > Some(Impact::None)
+        };
+        let drains = control.waiting_clients().any(holds_write);
+        control.views.drains_until_ms =
+            if drains { self.data.now_ms.saturating_add_unsigned(5 * CRON_MS) } else { 0 };
+        drains
+    }
+
+    /// Invalidates all that clients have cached when this node stops serving, because it hears of no more
+    /// writes. Clients that wait for keys of a replica stop waiting.
+    pub(crate) fn warn_readers(&mut self) {
+        let control = &mut *self.control;
+        let has_stopped = control.routes.as_ref().is_some_and(|routes| routes.own_stop().is_some());
+        let is_due = has_stopped || control.is_gate_stuck() || control.hides_data();
+        if !std::mem::replace(&mut control.views.has_emptied_caches, is_due) && is_due {
+            self.invalidate_all();
+        }
+        if self.control.hides_data() && self.control.replication.master().is_some() {
+            self.refuse_key_waits(HIDDEN);
+        }
+    }
+
     /// Writes a mark if output waits for one. It must not tear a transaction, and a master that has stopped its
     /// writes for a successor adds nothing to its stream.
     pub(crate) fn write_due_mark(&mut self) {

@@ -169,6 +169,15 @@ impl Server<'_> {
         }
     }
 
+    /// Like [`Self::send`], for a message that need not wait until the last writes are safe.
+    pub(super) fn send_without_data(&mut self, client: Place, message: &[u8]) {
+        let session = &mut self.control.clients[client];
+        if session.close != Close::Now {
+            session.outbox.send_without_data(message);
+            self.check_output(client);
+        }
+    }
+
     /// The pause that is in force.
     pub(crate) fn paused(&mut self) -> Option<Pause> {
         let pause = self.control.pause?;

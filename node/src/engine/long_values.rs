@@ -90,6 +90,7 @@ impl Control {
                 stream.borrow_mut().plain_socket()?.try_write_vectored(&parts.map(IoSlice::new)).ok()
             })
             .unwrap_or(0);
+        self.clients[client].outbox.has_sent_directly = sent > 0;
         self.stats.output_bytes += sent as u64;
         self.stats.writes += u64::from(sent > 0);
         reply.reserve(head.len() + string.len() + 2 - sent);

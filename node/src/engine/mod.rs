@@ -14,6 +14,7 @@ mod databases;
 mod dispatch;
 mod evict;
 mod gate;
+mod held_parts;
 mod imports;
 mod limits;
 mod long_values;
@@ -815,7 +816,8 @@ impl Server<'_> {
             let is_linked = session.replica.is_some() || session.repeats;
             let idle = !is_linked && now - session.active_ms > timeout.saturating_mul(1000);
             // A client that waits or has subscriptions is not idle.
-            if timeout > 0 && idle && session.blocked.is_none() && session.subscriptions.is_empty() {
+            let waits = session.blocked.is_some() || session.outbox.has_waits();
+            if timeout > 0 && idle && !waits && session.subscriptions.is_empty() {
                 self.control.log.line(Level::Verbose, "Closing idle client");
                 session.kill();
             }

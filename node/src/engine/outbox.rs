@@ -9,14 +9,17 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::task::Poll;
 
-use slotproof_model::shard::commit::{CommitPoint, Requirement};
+use slotproof_model::shard::commit::{CommitPoint, Impact, Requirement};
 use tokio::sync::Notify;
 
+use super::held_parts::{HeldParts, Replacement};
 use super::{Place, Server};
 use crate::resp::{Protocol, Reply};
 
 /// While all clients together take at most this many bytes, an empty buffer stays until the next cron.
 const SPARE_LIMIT: usize = 4 << 20;
+/// If an output has this number of waits, later parts join the last one.
+const MAX_HOLDS: usize = 16;
 
 /// The output of one client.
 #[derive(Debug, Default)]
@@ -27,6 +30,22 @@ pub struct Outbox {
     lent: Option<(usize, usize)>,
     /// Parts of the output that may not be sent yet, in their order.
     holds: VecDeque<Hold>,
+    /// Whether the client is in the list of those that wait for the commit point.
+    pub(super) is_listed: bool,
+    /// The replies and messages that must not leave if a wait fails.
+    parts: HeldParts,
+    /// Whether a message that may show data was gathered while the stream is lent.
+    has_message_aside: bool,
+    /// Whether the held output has to be given up as soon as the stream is back.
+    is_condemned: bool,
+    /// What the running request has done so far, or the one that waits for the disk.
+    pub(super) impact: Impact,
+    /// Whether the request that waits for the disk is in doubt.
+    pub(super) owes_doubt: bool,
+    /// Whether a part of the running request's reply has bypassed the stream.
+    pub(super) has_sent_directly: bool,
+    /// Whether a request has changed the data since the output last got a requirement.
+    pub(super) has_change: bool,
     /// The replies for the next part that awaits a verdict.
     promises: Vec<Promise>,
     /// How many such parts there have been.
@@ -57,6 +76,17 @@ struct Hold {
     promises: Vec<Promise>,
 }
 
+/// What has become of held output that was given up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum GivenUp {
+    /// Errors have replaced its replies.
+    Answered,
+    /// Messages were dropped too. Only the end of the connection can tell the client of that.
+    LostMessages,
+    /// It can never be sent.
+    Broken,
+}
+
 impl Outbox {
     /// The version of RESP that the client speaks.
     pub fn protocol(&self) -> Protocol {
@@ -65,13 +95,45 @@ impl Outbox {
 
     /// Sends a message that is not a reply to the client's running command.
     pub fn send(&mut self, message: &[u8]) {
+        let from = self.end_of(&self.stream);
+        self.send_without_data(message);
         if self.lent.is_none() {
-            self.unjudged.get_or_insert(self.left + self.stream.pending().len() as u64);
-            self.wake.notify_one();
+            self.unjudged.get_or_insert(from);
+            self.parts.add_message(from..self.end_of(&self.stream));
         } else {
-            self.shows_data = true;
+            (self.shows_data, self.has_message_aside) = (true, true);
+        }
+    }
+
+    /// Sends a message that is true whatever becomes of the last writes. It waits only for earlier output.
+    pub(super) fn send_without_data(&mut self, message: &[u8]) {
+        if self.lent.is_none() {
+            self.wake.notify_one();
         }
         self.stream.raw(message);
+    }
+
+    /// Returns the position behind the client's stream, which may be lent.
+    #[inline]
+    fn end_of(&self, stream: &Reply) -> u64 {
+        self.left + stream.pending().len() as u64
+    }
+
+    /// Notes that the lent stream has the whole reply to a request since `mark`.
+    #[inline]
+    pub(super) fn note_reply(&mut self, stream: &Reply, mark: usize) {
+        let (end, len) = (self.end_of(stream), stream.since(mark).len() as u64);
+        let impact = std::mem::take(&mut self.impact);
+        if !std::mem::take(&mut self.has_sent_directly) && len > 0 {
+            self.parts.add_reply(end - len..end, impact);
+        }
+    }
+
+    /// Notes something that the running request has done.
+    #[inline]
+    pub(super) fn note_impact(&mut self, impact: Impact) {
+        self.impact = self.impact.max(impact);
+        self.has_change |= impact == Impact::Change;
     }
 
     /// Lends the stream to a command of this client. The caller returns it with
@@ -88,8 +150,12 @@ impl Outbox {
     #[inline]
     pub(crate) fn follow(&mut self, stream: &mut Reply) {
         if !self.stream.pending().is_empty() {
+            let from = self.end_of(stream);
             stream.raw(self.stream.pending());
             self.stream = stream.another();
+            if std::mem::take(&mut self.has_message_aside) {
+                self.parts.add_message(from..self.end_of(stream));
+            }
         }
         self.stream.protocol = stream.protocol;
     }
@@ -124,7 +190,10 @@ impl Outbox {
         // Only the first part is looked at, so no part may begin behind a later one.
         self.holds.iter_mut().rev().take_while(|it| it.from > from).for_each(|it| it.from = from);
         let is_new = self.holds.back().is_none_or(|last| !last.needs.covers(&needs));
-        if is_new {
+        let is_full = self.holds.len() >= MAX_HOLDS && needs.verdict.is_none();
+        if let Some(last) = self.holds.back_mut().filter(|last| is_full && last.needs.verdict.is_none()) {
+            last.needs = last.needs.and(&needs);
+        } else if is_new {
             let promises =
                 if needs.verdict.is_some() { std::mem::take(&mut self.promises) } else { Vec::new() };
             self.holds.push_back(Hold { needs, from, promises });
@@ -158,29 +227,36 @@ impl Outbox {
             return self.wake.notify_one();
         }
         let Some(promises) = self.take_replica_wait(number) else { return };
+        self.replace(promises.into_iter().map(|(bytes, error)| (bytes, Some(error))).collect());
+    }
+
+    /// Replaces parts of the unsent output, which are in their order. The stream must not be lent.
+    fn replace(&mut self, replacements: Vec<Replacement>) {
         let new = self.stream.another();
         let old = std::mem::replace(&mut self.stream, new);
         let (pending, mut copied) = (old.pending(), 0);
-        for (bytes, error) in &promises {
+        // The end of each part, before and after.
+        let mut ends = Vec::with_capacity(replacements.len());
+        for (bytes, error) in replacements {
             self.stream.raw(&pending[copied..(bytes.start - self.left) as usize]);
-            self.stream.error(error);
+            error.into_iter().for_each(|error| self.stream.error(error));
             copied = (bytes.end - self.left) as usize;
+            ends.push((bytes.end, self.end_of(&self.stream)));
         }
         self.stream.take_failure();
-        let (old_end, new_end) = (self.left + copied as u64, self.left + self.stream.pending().len() as u64);
         self.stream.raw(&pending[copied..]);
         let shift = |position: &mut u64| {
-            if *position >= old_end {
-                *position = *position - old_end + new_end;
+            if let Some((old, new)) = ends[..ends.partition_point(|(old, _)| old <= position)].last() {
+                *position = *position - old + new;
             }
         };
-        self.unjudged.iter_mut().for_each(shift);
-        for later in &mut self.holds {
-            shift(&mut later.from);
-            for (bytes, _) in later.promises.iter_mut().filter(|_| later.needs.verdict > Some(number)) {
-                shift(&mut bytes.start);
-                shift(&mut bytes.end);
-            }
+        self.unjudged.iter_mut().chain(self.parts.positions()).for_each(shift);
+        for hold in &mut self.holds {
+            shift(&mut hold.from);
+            hold.promises
+                .iter_mut()
+                .flat_map(|(bytes, _)| [&mut bytes.start, &mut bytes.end])
+                .for_each(shift);
         }
     }
 
@@ -191,23 +267,86 @@ impl Outbox {
         Some(std::mem::take(&mut hold.promises))
     }
 
-    /// Holds back all output, if it answers a write or is about to.
+    /// Returns where the output begins that waits, or that the running requests write.
+    fn held_from(&self) -> u64 {
+        let end = self.left + self.lent.map_or(self.stream.pending().len(), |(unsent, _)| unsent) as u64;
+        self.holds.front().map_or(end, |it| it.from).min(self.unjudged.unwrap_or(end))
+    }
+
+    /// Holds back all replies that have not begun to leave, if one answers a write or is about to.
     pub(super) fn doubt_writes(&mut self) {
         if self.answers_write && (self.lent.is_some() || self.unsent() > 0) && !self.is_doubted() {
             let needs = Requirement { is_doubted: true, ..Requirement::default() };
-            self.holds.push_front(Hold { needs, from: self.left, promises: Vec::new() });
+            let from = self.held_from().min(self.parts.first_reply(self.left).unwrap_or(u64::MAX));
+            self.holds.push_front(Hold { needs, from, promises: Vec::new() });
         }
     }
 
-    /// Holds back all unsent output for good.
-    pub(super) fn condemn(&mut self) {
-        let needs = Requirement { verdict: Some(0), ..Requirement::default() };
-        self.holds.push_front(Hold { needs, from: self.left, promises: Vec::new() });
+    /// Ends all waits, and replaces the held replies by errors. If the stream is lent, that includes the
+    /// replies of this turn, and the caller repeats this call when [`Self::is_condemned`] says so.
+    pub(super) fn give_up(&mut self) -> GivenUp {
+        let from = self.held_from();
+        if self.lent.is_some() {
+            if !std::mem::replace(&mut self.is_condemned, true) {
+                self.hold_forever(from);
+            }
+            return GivenUp::Answered;
+        }
+        self.is_condemned = false;
+        self.wake.notify_one();
+        // A source of MIGRATE must not get an error for keys that stay here.
+        if self.stream.is_cut() || self.holds.iter().any(|it| it.needs.verdict > Some(0)) {
+            self.hold_forever(from);
+            return GivenUp::Broken;
+        }
+        let has_message = self.parts.has_message(from);
+        self.owes_doubt |= self.impact > Impact::None;
+        let replacements = self.parts.give_up(from, self.impact);
+        (self.holds, self.unjudged) = Default::default();
+        self.replace(replacements);
+        if has_message { GivenUp::LostMessages } else { GivenUp::Answered }
     }
 
-    /// Whether output waits for a mark that has not passed, or has no requirement yet.
+    fn hold_forever(&mut self, from: u64) {
+        let needs = Requirement { verdict: Some(0), ..Requirement::default() };
+        self.holds.push_front(Hold { needs, from, promises: Vec::new() });
+    }
+
+    /// Whether the held output was given up while the stream was lent.
+    #[inline]
+    pub(super) fn is_condemned(&self) -> bool {
+        self.is_condemned
+    }
+
+    /// Returns the greatest impact of the requests whose replies are held.
+    pub(super) fn held_impact(&self) -> Option<Impact> {
+        self.parts.impact(self.held_from())
+    }
+
+    /// Whether the held output has messages, and no reply that an error could replace.
+    pub(super) fn holds_only_messages(&self) -> bool {
+        self.held_impact().is_none() && self.parts.has_message(self.held_from())
+    }
+
+    /// Whether a reply to a request with an effect has not begun to leave.
+    pub(super) fn owes_reply_to_write(&self) -> bool {
+        self.parts.impact(self.left) > Some(Impact::None)
+    }
+
+    /// Returns the first mark for which output waits.
+    pub(super) fn awaited_mark(&self) -> Option<u64> {
+        self.holds.iter().map(|it| it.needs.mark).find(|mark| *mark > 0)
+    }
+
+    /// Whether output waits for a mark, or is about to.
     pub(super) fn awaits_gate(&self) -> bool {
-        self.unjudged.is_some() || self.holds.iter().any(|it| it.needs.mark > 0)
+        self.awaited_mark().is_some() || self.lent.is_some() && self.shows_data
+    }
+
+    /// Returns what the first held part waits for.
+    #[inline]
+    pub(super) fn first_need(&self) -> Option<&Requirement> {
+        self.holds.front().map(|it| &it.needs)
     }
 
     /// Whether all output waits, because the node may have been replaced during a standstill.
@@ -241,11 +380,16 @@ impl Outbox {
     pub(crate) fn advance(&mut self, bytes: usize) {
         self.stream.advance(bytes);
         self.left += bytes as u64;
+        self.parts.forget_before(self.left);
     }
 
     /// Frees the buffer if all output is sent.
     pub(super) fn release_spare(&mut self) {
         self.stream.release_spare();
+        self.parts.release_spare();
+        if self.holds.is_empty() {
+            self.holds.shrink_to(MAX_HOLDS / 4);
+        }
     }
 
     /// Whether output was lost because of the limit of the stream.
@@ -260,7 +404,8 @@ impl Outbox {
 
     /// Returns the memory that the output takes, in bytes.
     pub fn capacity(&self) -> usize {
-        self.lent.map_or(0, |(_, capacity)| capacity) + self.stream.capacity()
+        let notes = self.parts.memory() + self.holds.capacity() * size_of::<Hold>();
+        self.lent.map_or(0, |(_, capacity)| capacity) + self.stream.capacity() + notes
     }
 }
 
@@ -422,6 +567,70 @@ mod tests {
         outbox.fail_replica_wait(second);
         assert_eq!(outbox.ready(2), b"d-THREE\r\n");
         assert_eq!(outbox.ready(3), b"d-THREE\r\nwritten");
+    }
+
+    /// Runs one turn with these replies, and holds it. Only a reply with an impact shows data.
+    fn turn(outbox: &mut Outbox, replies: &[(&str, Option<Impact>)], written: u64) {
+        let (from, mut stream) = (outbox.unsent(), outbox.lend());
+        for (text, impact) in replies {
+            let mark = stream.mark();
+            stream.status(text);
+            if let Some(impact) = impact {
+                outbox.note_impact(*impact);
+                outbox.note_reply(&stream, mark);
+            }
+        }
+        outbox.take_back(stream);
+        outbox.hold_for(from, written);
+    }
+
+    fn first_words(output: &[u8]) -> Vec<&str> {
+        str::from_utf8(output).unwrap().lines().filter_map(|line| line.split(' ').next()).collect()
+    }
+
+    #[test]
+    fn errors_replace_the_held_replies_that_show_data() {
+        let (read, write) = (Some(Impact::None), Some(Impact::Change));
+        let mut outbox = Outbox::default();
+        turn(&mut outbox, &[("confirmed", write)], 1);
+        turn(&mut outbox, &[("read", read), ("PONG", None)], 2);
+        outbox.send_without_data(b">invalidate\r\n");
+        outbox.ready(1);
+        outbox.advance(3);
+        assert_eq!(outbox.give_up(), GivenUp::Answered);
+        assert_eq!(first_words(outbox.ready(1)), ["nfirmed", "-TRYAGAIN", "+PONG", ">invalidate"]);
+        outbox.advance(outbox.unsent());
+
+        turn(&mut outbox, &[("read", read), ("QUEUED", None), ("written", write)], 3);
+        outbox.send(b">event\r\n");
+        turn(&mut outbox, &[("read", read)], 4);
+        assert_eq!(outbox.give_up(), GivenUp::LostMessages);
+        assert_eq!(first_words(outbox.ready(1)), ["-INDOUBT", "+QUEUED", "-INDOUBT", "-INDOUBT"]);
+    }
+
+    #[test]
+    fn a_lent_stream_is_given_up_when_it_is_back() {
+        let mut outbox = Outbox::default();
+        let mut stream = outbox.lend();
+        outbox.note_impact(Impact::Change);
+        outbox.give_up();
+        stream.ok();
+        outbox.note_reply(&stream, 0);
+        outbox.take_back(stream);
+        assert!(outbox.ready(9).is_empty() && outbox.is_condemned());
+        outbox.give_up();
+        assert_eq!(first_words(outbox.ready(0)), ["-INDOUBT"]);
+    }
+
+    #[test]
+    fn many_held_messages_take_few_notes() {
+        let mut outbox = Outbox::default();
+        for written in 1..=1000 {
+            outbox.send(b"m");
+            outbox.hold_for(outbox.unsent() - 1, written);
+        }
+        assert!(outbox.capacity() < 4096, "{}", outbox.capacity());
+        assert_eq!([3, 999, 1000].map(|written| outbox.ready(written).len()), [3, MAX_HOLDS - 1, 1000]);
     }
 
     #[test]

@@ -5,9 +5,11 @@
 //! the client that asked gets an error.
 
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use super::{Blocked, Control, Server, Shared, Waiting};
+use slotproof_model::shard::commit::LONGEST_HOLD_MS;
+
+use super::{Blocked, Close, Control, Pause, Server, Shared, Waiting};
 use crate::config::Key;
 use crate::persistence::saving::run_save;
 use crate::replication::{fail_over_before_shutdown, leave_view, let_replicas_catch_up};
@@ -111,6 +113,19 @@ impl Server<'_> {
         was_asked
     }
 
+    /// Sends the last replies to writes, or errors if they still wait. After a closed connection, a client
+    /// would repeat its write at the next master.
+    fn answer_last_writes(&mut self) {
+        for client in self.control.clients.places() {
+            let session = &self.control.clients[client];
+            if session.outbox.owes_reply_to_write() && session.close != Close::Now {
+                self.control.release_output(client);
+                self.control.give_up_output(client);
+                self.send_now(client);
+            }
+        }
+    }
+
     /// Cancels the end of the server, and answers the clients that wait for it.
     fn go_on_after_shutdown(&mut self) {
         (self.control.shutdown, self.control.stopping) = (None, false);
@@ -126,6 +141,28 @@ impl Server<'_> {
         // Requests that came meanwhile run now.
         self.control.clients.iter().for_each(|session| session.outbox.wake.notify_one());
     }
+}
+
+/// Lets new writes wait until the replies to the earlier ones have left, for about a second at most.
+async fn let_replies_leave(shared: &Shared) {
+    let end = Instant::now() + Duration::from_millis(LONGEST_HOLD_MS);
+    let waits = || {
+        let control = &shared.borrow().control;
+        let may_wait = control.shutdown.is_some_and(|rules| !rules.now) && !control.stopping;
+        may_wait && Instant::now() < end && control.clients.iter().any(|it| it.outbox.owes_reply_to_write())
+    };
+    if !waits() {
+        return;
+    }
+    let before = shared.borrow_mut().server().paused();
+    let all = before.is_some_and(|pause| pause.all);
+    shared.borrow_mut().server().set_pause(Some(Pause { until_ms: i64::MAX, all }));
+    while waits() {
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
+    let mut engine = shared.borrow_mut();
+    engine.server().end_pause();
+    engine.server().set_pause(before);
 }
 
 /// Does what has to be done before the server ends. Returns false if it goes on: the data could not
@@ -149,6 +186,7 @@ pub(crate) async fn finish_shutdown(shared: &Shared) -> bool {
     while shared.borrow().control.awaits_rewrite() {
         tokio::time::sleep(LOOK).await;
     }
+    let_replies_leave(shared).await;
     let number = {
         let mut engine = shared.borrow_mut();
         let mut server = engine.server();
@@ -172,6 +210,7 @@ pub(crate) async fn finish_shutdown(shared: &Shared) -> bool {
             server.go_on_after_shutdown();
             return false;
         }
+        server.answer_last_writes();
         if server.control.is_saving() {
             log.warning("There is a child saving an .rdb. Killing it!");
         }

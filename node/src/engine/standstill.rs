@@ -50,7 +50,7 @@ impl Control {
 }
 
 impl Server<'_> {
-    /// Holds writes or lets them go on. With `drops_replies` it closes the clients whose replies are held.
+    /// Holds writes or lets them go on. With `drops_replies` errors replace the held replies.
     pub(crate) fn settle_standstill(&mut self, holds_writes: bool, drops_replies: bool) {
         let was_holding = std::mem::replace(&mut self.control.standstill.holds_writes, holds_writes);
         if !was_holding || holds_writes && !drops_replies {
@@ -58,8 +58,10 @@ impl Server<'_> {
         }
         for client in self.control.clients.places() {
             let session = &mut self.control.clients[client];
-            if session.outbox.is_doubted() && (drops_replies || session.close == Close::Now) {
+            if session.outbox.is_doubted() && session.close == Close::Now {
                 session.kill();
+            } else if session.outbox.is_doubted() && drops_replies {
+                self.control.give_up_output(client);
             } else if session.outbox.is_doubted() {
                 session.outbox.wake.notify_one();
                 self.control.release_output(client);

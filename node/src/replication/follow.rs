@@ -94,6 +94,11 @@ impl Control {
         self.replication.master.as_ref().map(|master| master.link)
     }
 
+    /// Whether this server repeats the stream of a master now.
+    pub(crate) fn reads_stream(&self) -> bool {
+        self.link() == Some(Link::Connected)
+    }
+
     /// Returns `None` while the data may be behind what this server had before a restart: it is a replica
     /// that has not caught up with its master.
     pub(crate) fn current_data(&self) -> Option<CurrentData> {

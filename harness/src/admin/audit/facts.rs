@@ -99,7 +99,7 @@ impl Facts {
             facts.candidate = Candidate::with(&mut member.peer, &reading)?;
             facts.refused.extend(facts.candidate.unknown.clone());
         }
-        match if member.peer.shows_no_keys { Value::Int(0) } else { member.peer.call(&["DBSIZE"])? } {
+        match if member.peer.shows_no_keys { Value::Int(0) } else { member.peer.size_reply()? } {
             Value::Int(n) => facts.keys = usize::try_from(n).ok(),
             Value::Error(e) => facts.refuse("DBSIZE", &e),
             _ => facts.refuse("DBSIZE", "an answer that is no number"),

@@ -333,7 +333,7 @@ fn summary(console: &mut dyn Console, survey: &mut Survey) -> io::Result<()> {
         if member.is_master() {
             let mut own = 0usize;
             for database in member.peer.databases()? {
-                own = own.saturating_add(member.peer.in_database(database, |it| it.count(&["DBSIZE"]))?);
+                own = own.saturating_add(member.peer.in_database(database, |it| it.size())?);
             }
             (keys, masters) = (own.saturating_add(keys), masters + 1);
             let (address, short, slots) = (member.address(), &member.id.as_str()[..8], member.slots.len());

@@ -90,7 +90,7 @@ pub(crate) fn left_unfinished(survey: &mut Survey) -> io::Result<Option<String>>
     }
     let Some(masters) = (3..=MOST_MASTERS).find(fits) else { return Ok(None) };
     for member in &mut survey.members {
-        if member.peer.count(&["DBSIZE"])? > 0 {
+        if member.peer.size()? > 0 {
             return Ok(None);
         }
     }

@@ -36,7 +36,9 @@ pub(crate) fn survivors<'a>(
         // If only this tool does not reach the master, a takeover would lose its writes.
         let is_linked =
             reading(&member.master?).map_or(own.link() == Some(Link::Up), |master| own.is_linked_to(master));
-        (!is_linked && own.keys()? > 0).then_some(member.id)
+        // Beside such a master, the further keys of a replica were deleted or never acknowledged.
+        let is_superseded = reading(&member.master?).is_some_and(Reading::has_each_acknowledged_write);
+        (!is_linked && !is_superseded && own.keys()? > 0).then_some(member.id)
     };
     let suspects = Vec::from_iter(survey.members.iter().filter_map(suspect));
     let nodes = survey.sight(&suspects);

@@ -10,6 +10,13 @@ impl Reading {
         self.says("cluster_linearizable", "on")
     }
 
+    /// Whether it is a member of a linearizable shard that has not stopped.
+    pub(crate) fn has_each_acknowledged_write(&self) -> bool {
+        self.is_linearizable()
+            && self.says("cluster_view_is_member", "1")
+            && self.field("cluster_view_stop").is_none()
+    }
+
     /// Whether it has a view, and may lack acknowledged writes.
     pub(crate) fn is_outside_view(&self) -> bool {
         self.says("cluster_view_is_member", "0")

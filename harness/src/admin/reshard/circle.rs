@@ -31,6 +31,6 @@ impl Peer {
     /// # Errors
     /// As [`Self::count`].
     pub(crate) fn shown_keys(&mut self) -> io::Result<usize> {
-        if self.shows_no_keys { Ok(0) } else { self.count(&["DBSIZE"]) }
+        if self.shows_no_keys { Ok(0) } else { self.size() }
     }
 }

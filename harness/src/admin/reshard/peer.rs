@@ -18,7 +18,7 @@ use super::ahead::Ahead;
 use super::limits::of_reply;
 use super::lookout::Lookout;
 use super::session::{Session, is_repeatable};
-use crate::admin::resp::{Connection, SILENCE, Tls, Value, info_field};
+use crate::admin::resp::{Connection, IN_DOUBT, SILENCE, Tls, Value, info_field};
 
 /// The number of requests that are sent before their replies are read.
 const BATCH: usize = 512;
@@ -190,7 +190,12 @@ impl Peer {
             Some(reply) => Ok(vec![reply]),
             None => self.send_now(requests),
         });
-        replies.map_err(|e| {
+        // Callers take an error reply for a refusal, so this one counts as a lost reply.
+        let doubt = replies.iter().flatten().find_map(|reply| match reply {
+            Value::Error(text) if text.starts_with(IN_DOUBT) => Some(io::Error::other(text.clone())),
+            _ => None,
+        });
+        doubt.map_or(replies, Err).map_err(|e| {
             let first = requests.iter().map(|words| shown(words)).find(|request| request != "ASKING");
             self.fail(first.as_deref().unwrap_or("ASKING"), e)
         })
@@ -505,7 +510,7 @@ impl Peer {
                 match reply {
                     Value::Int(0) => {}
                     Value::Int(n @ 1..) => drop(held.insert(slot, usize::try_from(*n).unwrap_or(usize::MAX))),
-                    other => return Err(self.unexpected(words, other)),
+                    other => return self.withheld_counts(slots, words, other),
                 }
             }
         }

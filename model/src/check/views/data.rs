@@ -226,9 +226,22 @@ impl Run<'_> {
                 && !node.core.handovers().iter().any(Handover::is_open)
                 && !is_prefix(self.s.longest, value_of(node.stream_of(node.kept())))
         };
+        let shows_old_data = |node: &Node| {
+            let is_latest =
+                |own: views::Stamp| views().all(|it| it.stamp().shard != own.shard || it.stamp() <= own);
+            !node.core.is_master()
+                && !is_prefix(self.s.longest, node.value())
+                && !node.gate.hides_data(node.reads.is_some())
+                && node.gate.has_view()
+                && node.core.copy_has(SLOT)
+                && !node.core.handovers().iter().any(Handover::is_open)
+                && node.core.shard_view().is_some_and(|view| is_latest(view.stamp()))
+        };
         let has_view = nodes.iter().any(|node| node.core.shard_view().is_some() && node.core.copy_has(SLOT));
         if nodes.iter().any(|node| lacks_write(node)) {
             self.s.fail("the files of a member that has the slot lack an answered write");
+        } else if nodes.iter().any(|node| shows_old_data(node)) {
+            self.s.fail("a replica that knows the latest view shows data that lacks an answered write");
         } else if has_view
             && nodes
                 .iter()

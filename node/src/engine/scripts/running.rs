@@ -317,7 +317,7 @@ impl Server<'_> {
         }
     }
 
-    /// Closes the connection of a script that has written, if this node has lost slots or the
+    /// Gives up the reply of a script that has written, if this node has lost slots or the
     /// majority meanwhile. The writes may be lost then, so the client must not get a success.
     fn withhold_doubtful_reply(&mut self) {
         let is_long = |run: &&Run| run.has_written && run.begun.elapsed() >= BETWEEN_BUS_TURNS;
@@ -331,9 +331,9 @@ impl Server<'_> {
         if (!keeps_data || was_up && !is_up) && !self.control.clients[client].repeats {
             self.control.log.warning(
                 "This node has lost slots or the majority during a script. Its writes may be lost, so its \
-                 client gets no reply.",
+                 client gets INDOUBT.",
             );
-            self.control.clients[client].kill();
+            self.control.give_up_output(client);
         }
     }
 

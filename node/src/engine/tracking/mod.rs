@@ -200,11 +200,16 @@ impl Server<'_> {
             }
         }
         if is_all {
-            let tracking = &mut self.control.tracking;
-            tracking.table = Table::default();
-            tracking.prefixes.values_mut().for_each(|broadcast| broadcast.changed.clear());
-            tracking.clients.clone().into_iter().for_each(|id| self.tell(id, None));
+            self.invalidate_all();
         }
+    }
+
+    /// Tells all clients to drop all keys.
+    pub(super) fn invalidate_all(&mut self) {
+        let tracking = &mut self.control.tracking;
+        tracking.table = Table::default();
+        tracking.prefixes.values_mut().for_each(|broadcast| broadcast.changed.clear());
+        tracking.clients.clone().into_iter().for_each(|id| self.tell(id, None));
     }
 
     fn invalidate_key(&mut self, key: &[u8], writer: Option<u64>) {
@@ -330,7 +335,7 @@ impl Server<'_> {
             }
             None => message.null(),
         }
-        self.send(receiver, &message.into_bytes());
+        self.send_without_data(receiver, &message.into_bytes());
     }
 
     fn tell_broken_redirect(&mut self, client: Place) {
@@ -342,7 +347,7 @@ impl Server<'_> {
             message.push(2);
             message.bulk("tracking-redir-broken");
             message.int(tracker.redirect_id());
-            self.send(client, &message.into_bytes());
+            self.send_without_data(client, &message.into_bytes());
         }
     }
 }

@@ -1,5 +1,5 @@
 //! The clients of a round. Each slot has several writers, a reader that stays with its node, and a probe that
-//! looks for a node that takes writes. None of them sends WAIT.
+//! looks for a node that takes writes. None of them sends WAIT. The writers repeat requests as libraries do.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,17 +8,16 @@ use std::time::{Duration, Instant};
 
 use slotproof_model::key_slot;
 
+use super::habits::Habit;
 use super::history::{Action, Entry};
 use super::rig::Rig;
-use crate::admin::resp::{Connection, Value};
+use crate::admin::resp::{Connection, IN_DOUBT, Value};
 use crate::lab::client::Answer;
 use crate::lab::random::Random;
 
 /// The objects of a slot: a register, two counters that change together, and a queue.
 pub(super) const OBJECTS: [&str; 3] = ["register", "counter", "queue"];
-const WRITERS: usize = 3;
-/// How long a reader and a probe wait for a reply.
-const IMPATIENT: Duration = Duration::from_millis(250);
+const WRITERS: usize = Habit::LIBRARIES.len();
 const SWAP: &str = "local old = redis.call('GET', KEYS[1]) redis.call('SET', KEYS[1], ARGV[1]) return old";
 const COUNT: &str = "return {redis.call('INCR', KEYS[1]), redis.call('INCR', KEYS[2])}";
 
@@ -57,7 +56,8 @@ impl Client {
         }
     }
 
-    /// Sends requests in one piece, and returns the last reply. Any error says that nothing has happened.
+    /// Sends requests in one piece, and returns the last reply. Any error but INDOUBT says that
+    /// nothing has happened.
     pub fn call(&mut self, requests: &[&[&str]]) -> Answer {
         let mut answer = self.call_here(requests);
         if let Answer::Refused(error) = &answer
@@ -87,7 +87,11 @@ impl Client {
         // A node closes the connection after this error.
         self.connection =
             Some(connection).filter(|_| error.as_ref().is_none_or(|it| !it.starts_with("UNBLOCKED")));
-        error.map_or_else(|| Answer::Done(replies.pop().unwrap_or(Value::Nil)), Answer::Refused)
+        match error {
+            Some(error) if error.starts_with(IN_DOUBT) => Answer::Unknown(error),
+            Some(error) => Answer::Refused(error),
+            None => Answer::Done(replies.pop().unwrap_or(Value::Nil)),
+        }
     }
 
     /// Repeats a request that may be executed twice, at one node after the other, until it is answered.
@@ -107,6 +111,8 @@ pub(super) struct Work {
     /// How each key begins.
     prefix: String,
     begun: Instant,
+    /// Whether a write may run twice, because a node can't answer its first attempt.
+    excuses_repeats: bool,
     pub(super) histories: [Mutex<Vec<Entry>>; OBJECTS.len()],
     /// When the writes of the probe were acknowledged.
     pub(super) served: Mutex<Vec<Instant>>,
@@ -128,9 +134,10 @@ fn number(reply: &Value) -> Option<i64> {
 }
 
 impl Work {
-    pub(super) fn new(slot: u16, round: u64) -> Self {
+    pub(super) fn new(slot: u16, round: u64, excuses_repeats: bool) -> Self {
         let prefix = format!("{}:{round}", tag_of(slot));
-        Self { prefix, begun: Instant::now(), histories: Default::default(), served: Mutex::default() }
+        let (histories, served) = Default::default();
+        Self { prefix, begun: Instant::now(), excuses_repeats, histories, served }
     }
 
     /// Returns the keys of the register, the counter, the queue and the second counter.
@@ -146,17 +153,18 @@ impl Work {
         random: &mut Random,
         stops: &'s AtomicBool,
     ) {
-        let patient = Duration::from_millis(4 * rig.shape.node_timeout_ms);
         for role in 0..WRITERS + 2 {
-            let mut client = Client::new(rig, role, if role < WRITERS { patient } else { IMPATIENT });
+            let habit = Habit::LIBRARIES.get(role).unwrap_or(&Habit::IMPATIENT);
+            let mut client = Client::new(rig, role, habit.patience);
             let mut random = Random::new(random.bits());
             scope.spawn(move || {
                 while !stops.load(Ordering::Relaxed) {
                     let (is_served, loyalty) = match role.checked_sub(WRITERS) {
-                        None => {
-                            (self.request(&mut client, random.below(12), random.below(1 << 40) as i64), 2)
-                        }
-                        Some(0) => (self.request(&mut client, random.below(3), 0), 16),
+                        None => (
+                            self.request(&mut client, habit, random.below(12), random.below(1 << 40) as i64),
+                            2,
+                        ),
+                        Some(0) => (self.request(&mut client, habit, random.below(3), 0), 16),
                         Some(_) => (self.probe(&mut client), 1),
                     };
                     if !is_served && random.below(loyalty) == 0 {
@@ -178,12 +186,14 @@ impl Work {
     /// Reads each object once more.
     pub(super) fn read_all(&self, client: &mut Client) -> io::Result<()> {
         (0..3).try_for_each(|kind| {
-            crate::lab::cluster::wait_for("a last read", || Ok(self.request(client, kind, 0)))
+            crate::lab::cluster::wait_for("a last read", || {
+                Ok(self.request(client, &Habit::IMPATIENT, kind, 0))
+            })
         })
     }
 
     /// Sends a request of one of twelve kinds, of which the first three only read. Returns whether it was answered.
-    fn request(&self, client: &mut Client, kind: u64, value: i64) -> bool {
+    fn request(&self, client: &mut Client, habit: &Habit, kind: u64, value: i64) -> bool {
         let (keys, text) = (self.keys(), value.to_string());
         let [register, counter, queue, twin] = keys.each_ref().map(String::as_str);
         let (object, action, requests): (usize, Action, &[&[&str]]) = match kind {
@@ -201,21 +211,37 @@ impl Work {
             _ => (0, Action::Get, &[&["GET", register]]),
         };
         let now = || self.begun.elapsed().as_micros() as i64;
-        let called = now();
-        let reply = match client.call(requests) {
-            Answer::Done(Value::Array(popped)) if action == Action::Pop => {
-                Some((now(), popped.last().and_then(number)))
+        let (called, mut reply) = (now(), None);
+        // For each attempt that may have run without a reply, whether it has timed out.
+        let mut unanswered = Vec::new();
+        for attempt in 1..=habit.attempts {
+            let sent = Instant::now();
+            match client.call(requests) {
+                Answer::Done(Value::Array(popped)) if action == Action::Pop => {
+                    reply = Some((now(), popped.last().and_then(number)));
+                }
+                Answer::Done(value) => reply = Some((now(), number(&value))),
+                Answer::Refused(error) if habit.repeats_after(&error) => continue,
+                Answer::Refused(_) => {}
+                Answer::Unknown(why) => {
+                    unanswered.push(sent.elapsed() >= habit.patience);
+                    if !why.starts_with(IN_DOUBT) && attempt < habit.attempts {
+                        client.turn_to(client.node + 1);
+                        continue;
+                    }
+                }
             }
-            Answer::Done(reply) => Some((now(), number(&reply))),
-            Answer::Unknown(_) if !matches!(action, Action::Get | Action::Length) => None,
-            _ => return false,
-        };
-        lock(&self.histories[object]).push(Entry {
-            action,
-            called,
-            reply,
-            port: client.ports[client.node].0,
-        });
+            break;
+        }
+        if matches!(action, Action::Get | Action::Length) {
+            unanswered.clear();
+        }
+        let entry = Entry { action, called, reply, port: client.ports[client.node].0, is_surplus: false };
+        let call = (reply.is_some() || unanswered.pop().is_some()).then(|| entry.clone());
+        // A further attempt that has no entry makes the history illegal if it has run.
+        let further = unanswered.into_iter().filter(|has_timed_out| *has_timed_out || self.excuses_repeats);
+        let further = further.map(|_| Entry { reply: None, is_surplus: !self.excuses_repeats, ..entry });
+        lock(&self.histories[object]).extend(further.chain(call));
         reply.is_some()
     }
 

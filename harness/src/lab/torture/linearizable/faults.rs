@@ -59,6 +59,15 @@ pub enum Fault {
 }
 
 impl Fault {
+    /// Whether it may end or pause a master between a write and its reply.
+    pub(super) fn may_silence_master(self) -> bool {
+        use Fault::*;
+        !matches!(
+            self,
+            Isolated | Deaf | Mute | Partial | Split | Forced | Failover | DiskFull | ReplicasLost | Rolling
+        )
+    }
+
     /// Whether all slots must be served again within two node timeouts.
     pub(super) fn limits_outage(self) -> bool {
         !matches!(

@@ -36,6 +36,8 @@ pub(super) struct Entry {
     pub(super) reply: Option<(i64, Option<i64>)>,
     /// The port that it was sent to.
     pub(super) port: u16,
+    /// Whether it is an attempt that has timed out at a running node, and was repeated.
+    pub(super) is_surplus: bool,
 }
 
 /// The sequential specification of registers, counters and queues.
@@ -102,6 +104,12 @@ pub(super) fn judge(history: &[Entry]) -> Option<String> {
     }
 }
 
+/// Whether a legal history needs a surplus attempt, so that a write has run twice.
+pub(super) fn has_double_write(history: &[Entry]) -> bool {
+    let calls = Vec::from_iter(history.iter().filter(|entry| !entry.is_surplus).cloned());
+    calls.len() < history.len() && judge(&calls).is_some()
+}
+
 /// Describes the first reply that the longest legal order leaves out.
 fn culprit(history: &[Entry], operations: &[Operation<Object>]) -> String {
     let (_, info) = check_operations_info_timeout(operations, CHECK_LIMIT);
@@ -126,8 +134,16 @@ mod tests {
             called: 2 * at,
             reply: reply.map(|value| (2 * at + 1, value)),
             port: 1,
+            is_surplus: false,
         };
         judge(&(0..).zip(requests).map(entry).collect::<Vec<_>>()).is_none()
+    }
+
+    #[test]
+    fn a_repeated_write_counts_as_double_only_if_both_attempts_have_run() {
+        let first = Entry { action: Increment, called: 0, reply: None, port: 1, is_surplus: true };
+        let second = |count| Entry { reply: Some((1, Some(count))), is_surplus: false, ..first };
+        assert_eq!([1, 2].map(|count| has_double_write(&[first.clone(), second(count)])), [false, true]);
     }
 
     #[test]

@@ -6,6 +6,7 @@
 
 mod clients;
 mod faults;
+mod habits;
 mod history;
 mod network;
 mod partition;
@@ -61,7 +62,7 @@ pub struct Summary {
     pub rounds: BTreeMap<Fault, (u64, Duration)>,
     /// The requests in the histories.
     pub requests: usize,
-    /// The writes among them that got no reply.
+    /// The writes among them that got INDOUBT or no reply.
     pub in_doubt: usize,
     /// The hand-overs that were begun, and those that moved their slot.
     pub handovers: (u64, u64),
@@ -69,7 +70,7 @@ pub struct Summary {
     pub steps: u64,
     /// The histories that are not linearizable, and the keys that have changed by themselves.
     pub illegal: Vec<String>,
-    /// The outages that were longer than two node timeouts.
+    /// The outages that were longer than two node timeouts, and the writes that ran twice after a timeout.
     pub late: Vec<String>,
     /// The clusters that did not recover, and the traces that differ from the model.
     pub failures: Vec<String>,
@@ -157,7 +158,8 @@ impl Series {
     /// Runs one round, and returns its longest outage.
     fn round(&mut self, number: u64, fault: Fault, name: &str) -> io::Result<Duration> {
         let slots = (0..SHARDS).map(first_slot).chain([MOVING_SLOT]);
-        let works: Vec<Work> = slots.map(|slot| Work::new(slot, number)).collect();
+        let excuses_repeats = fault.may_silence_master() || !self.rig.shape.is_on;
+        let works: Vec<Work> = slots.map(|slot| Work::new(slot, number, excuses_repeats)).collect();
         let stops = AtomicBool::new(false);
         let struck = std::thread::scope(|scope| {
             works.iter().for_each(|work| work.start(scope, &self.rig, &mut self.random, &stops));
@@ -239,7 +241,13 @@ impl Series {
             let history = history.lock().unwrap_or_else(PoisonError::into_inner);
             self.summary.requests += history.len();
             self.summary.in_doubt += history.iter().filter(|entry| entry.reply.is_none()).count();
-            self.summary.illegal.extend(history::judge(&history).map(|why| format!("{name}: {key}: {why}")));
+            if let Some(why) = history::judge(&history) {
+                self.summary.illegal.push(format!("{name}: {key}: {why}"));
+            } else if history::has_double_write(&history) {
+                self.summary
+                    .late
+                    .push(format!("{name}: {key}: a write ran twice, because its reply was late"));
+            }
         }
     }
 
