@@ -253,6 +253,9 @@ fn persistence_section(call: &Call<'_>, out: &mut String) {
         );
     }
     lines!(out, "kept_files_bytes": call.control.kept_bytes());
+    if let Some(path) = call.control.kept_writes() {
+        lines!(out, "kept_writes_file": path);
+    }
     if let Some(loading) = loading {
         loading_fields(loading, out);
     }

@@ -315,7 +315,7 @@ async fn keep_lost_writes(shared: &Shared, source: &mut Source<'_>, dump: &RdbLo
         return Ok(());
     }
     outlast_shutdown(shared).await;
-    let name = format!("{}.before-sync", shared.borrow().control.config.text(key::DBFILENAME));
+    let name = shared.borrow().control.kept_writes_name();
     let unsaved = || format!("I have writes that my master has lost, and can't save them in {name}");
     let number = with_server(shared, |server| {
         server.forget_save();
@@ -330,6 +330,7 @@ async fn keep_lost_writes(shared: &Shared, source: &mut Source<'_>, dump: &RdbLo
         }
     };
     if is_saved {
+        shared.borrow_mut().control.note_kept_writes();
         shared.borrow().control.log.warning(&format!(
             "My master has started from files that lack some of my writes. I have saved my data in {name}, and \
              take that of my master now"

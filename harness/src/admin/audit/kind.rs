@@ -56,6 +56,7 @@ pub(super) enum Further {
     ReplicaLags,
     ReplicaNotReady,
     LastCopy,
+    KeptWrites,
     ForgottenReplica,
     ShardStopped,
     NotLinearizable,
@@ -73,7 +74,8 @@ pub fn kinds() -> Vec<About> {
     );
     all.extend([Further::RefusedWrites, Further::ReplicaLags, Further::ReplicaNotReady].map(About::from));
     all.extend(
-        [Further::ForgottenReplica, Further::NotLinearizable, Further::ReplicaNotMember].map(About::from),
+        [Further::KeptWrites, Further::ForgottenReplica, Further::NotLinearizable, Further::ReplicaNotMember]
+            .map(About::from),
     );
     all.sort_by_key(|about| about.level);
     all
@@ -147,6 +149,14 @@ impl From<Further> for About {
                 "A replica has keys that no master is known to have. A full synchronisation would delete them.",
                 &["S6"],
                 RESCUE,
+            ),
+            Further::KeptWrites => (
+                "kept-writes",
+                Fault,
+                "A replica has saved writes that its master had lost, and has copied that master since.",
+                &["S6"],
+                "Restore that file into a spare cluster, and copy the keys that you need. Then move the file out of the \
+                 node's directory",
             ),
             Further::ForgottenReplica => (
                 "forgotten-replica",

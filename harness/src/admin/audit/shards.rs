@@ -24,6 +24,10 @@ pub(super) fn examine(survey: &Survey, health: &Health, facts: &AllFacts, findin
             let text = format!("{address}: {refused}");
             findings.add(Kind::RefusedRequest, Detail::at(&[&address], text));
         }
+        if let Some(path) = told.reading.sentence("kept_writes_file") {
+            let text = format!("{address} has writes in {path} that its shard may lack");
+            findings.add(Further::KeptWrites, Detail::at(&[&address], text));
+        }
         if member.is_master() && member.slots.is_empty() {
             without_slots(survey, facts, member, told, findings);
         }

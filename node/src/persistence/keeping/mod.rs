@@ -21,6 +21,9 @@ use crate::config::key;
 use crate::disk::{self, boot_number};
 use crate::engine::{Control, Server};
 
+/// The end of the name of a dump that a replica saves before it copies a master which lacks its writes.
+const BEFORE_SYNC: &str = ".before-sync";
+
 /// What a server knows of its data files.
 #[derive(Debug, Default)]
 pub(crate) struct Keeper {
@@ -190,9 +193,11 @@ impl Control {
     /// Looks at all data files at the start, before any is written. `log` is present if the server has
     /// loaded the append-only file. An error ends the start.
     pub(super) fn survey_files(&mut self, log: Option<(&Directory, &Manifest)>) -> Result<(), String> {
-        let (place, name) = (std::env::current_dir().unwrap_or_default(), self.config.text(key::DBFILENAME));
-        lock(&self.saves.keeper.shared).register.check_promise(boot_number(), self.aof.was_cut);
+        let place = std::env::current_dir().unwrap_or_default();
         self.saves.keeper.kept_names = names::kept_in(&place).collect();
+        self.note_kept_writes();
+        let name = self.config.text(key::DBFILENAME);
+        lock(&self.saves.keeper.shared).register.check_promise(boot_number(), self.aof.was_cut);
         let mut loaded = self.look_at(place.join(&*name));
         if let Some((directory, manifest)) = log {
             let first = directory.first_file(manifest).and_then(|path| self.look_at(path));
@@ -284,6 +289,27 @@ impl Control {
     /// Returns the size of the kept files that are still there. Without any, it does not touch the disk.
     pub(crate) fn kept_bytes(&self) -> u64 {
         self.saves.keeper.kept_names.iter().map(|name| names::bytes_of(name)).fold(0, u64::saturating_add)
+    }
+
+    /// Returns the name of the file in which a replica saves the writes that its master has lost.
+    pub(crate) fn kept_writes_name(&self) -> String {
+        format!("{}{BEFORE_SYNC}", self.config.text(key::DBFILENAME))
+    }
+
+    /// Counts that file among the kept ones, if it exists.
+    pub(crate) fn note_kept_writes(&mut self) {
+        let path = std::env::current_dir().unwrap_or_default().join(self.kept_writes_name());
+        if path.exists() {
+            self.count_as_kept(&path);
+        }
+    }
+
+    /// Returns the path of such a file, or of an earlier one, until the operator has removed them.
+    pub(crate) fn kept_writes(&self) -> Option<String> {
+        let has_label =
+            |path: &&PathBuf| path.file_name().is_some_and(|it| it.to_string_lossy().contains(BEFORE_SYNC));
+        let path = self.saves.keeper.kept_names.iter().filter(has_label).find(|it| it.exists())?;
+        Some(path.display().to_string().replace(char::is_control, "?"))
     }
 
     fn count_as_kept(&mut self, name: &Path) {
