@@ -267,6 +267,35 @@ fn the_slots_of_a_forgotten_master_that_runs_are_not_given_away() -> io::Result<
 
 #[test]
 #[ignore = "slow"]
+fn the_slots_of_a_forgotten_master_that_is_down_need_consent() -> io::Result<()> {
+    let mut cluster = Cluster::start(3, &slotproof(), &[], false)?;
+    cluster.form(3)?;
+    for slot in (6000..10900).step_by(50) {
+        cluster.nodes[1].ask(&format!("SET {} 1", key_of(slot, 0)))?;
+    }
+    let forget = format!("CLUSTER FORGET {}", cluster.nodes[0].id()?);
+    cluster.nodes[0].kill();
+    cluster.nodes[1..].iter().try_for_each(|node| node.ask(&forget).map(drop))?;
+    let fix = ["fix", &cluster.nodes[1].address(), "--yes", "--fix-with-unreachable-masters"];
+    refused(&fix[..3], "a shard seems to be missing");
+    done(&fix).map(drop)
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_check_that_is_refused_denies_success() -> io::Result<()> {
+    let cluster = Cluster::start(2, &slotproof(), &[], false)?;
+    let (master, [entry, new]) = (&cluster.nodes[0], [0, 1].map(|n| cluster.nodes[n].address()));
+    master.ask("CLUSTER ADDSLOTSRANGE 0 16383")?;
+    cluster.wait("the master serves", |_| Ok(master.ask("SET key 1").is_ok()))?;
+    master.ask("ACL SETUSER default -dbsize")?;
+    crate::support::in_doubt(&["fix", &entry, "--yes"], "refused-request")?;
+    master.ask("ACL SETUSER default +dbsize -info")?;
+    crate::support::in_doubt(&["add-node", &new, &entry], "grant +info").map(drop)
+}
+
+#[test]
+#[ignore = "slow"]
 fn a_write_while_a_move_is_taken_back_denies_success() -> io::Result<()> {
     /// Deletes a key whenever keys have moved.
     struct Deleting<'a>(&'a Node);

@@ -343,7 +343,7 @@ fn leads(cluster: &Cluster, replica: &str) -> io::Result<()> {
 type Fix = fn(&str) -> io::Result<Output>;
 
 fn plan_fix(entry: &str) -> io::Result<Output> {
-    let words = ["plan", entry, "fix", "--yes", "--max-time", PLAN_LIMIT];
+    let words = ["plan", entry, "fix", "--yes", "--accept-misplaced", "--max-time", PLAN_LIMIT];
     run(&tool().to_string_lossy(), &words, "", LIMIT)
 }
 

@@ -617,8 +617,12 @@ fn misplaced(kinds: &Kinds) -> io::Result<()> {
     assert_eq!(out.status.code(), Some(1), "{}", out.text());
     assert!(out.stderr.contains("not brought to the owners of their slots: 3 keys"), "{}", out.text());
 
+    refused(&["fix", &entry, "--yes"], "add --accept-misplaced");
+    assert_eq!(nodes[0].ask(&format!("GET {lonely}"))?, Value::Nil);
+
     // Moves one key at a time, so that a key which stays is found again and again.
-    let out = refused(&["fix", &entry, "--yes", "--pipeline", "1"], "Nothing was replaced");
+    let out =
+        refused(&["fix", &entry, "--yes", "--accept-misplaced", "--pipeline", "1"], "Nothing was replaced");
     let values = format!(
         "key \"{different}\": {holder} holds a string of 7 bytes (\"another\"), {owner} holds a string"
     );
@@ -629,7 +633,7 @@ fn misplaced(kinds: &Kinds) -> io::Result<()> {
     // The owner's copy has an expiry and the other copy has none, so it was not replaced.
     assert!(matches!(nodes[0].ask(&format!("TTL {equal}"))?, Value::Int(1..)), "{equal} was replaced");
 
-    let out = done(&["fix", &entry, "--yes", "--replace"])?;
+    let out = done(&["fix", &entry, "--yes", "--accept-misplaced", "--replace"])?;
     says(&out, &["The value that clients get stays."]);
     whole(&cluster, &keys, 0)?;
 

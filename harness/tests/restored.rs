@@ -279,6 +279,16 @@ fn an_operator_may_prefer_the_backup() -> io::Result<()> {
     cluster.nodes[0].ask("CONFIG SET cluster-start-asks-peers no")?;
     logs(&cluster, replica, "I have saved my data in dump.rdb.before-sync")?;
     cluster.wait_settled()?;
+    let (entry, kept) = (cluster.nodes[0].address(), cluster.nodes[replica].dir.join("dump.rdb.before-sync"));
+    wait_for_replica(&cluster, replica)?;
+    cluster.nodes[replica].terminate()?;
+    cluster.nodes[replica].restart()?;
+    wait_for_replica(&cluster, replica)?;
+    crate::support::in_doubt(&["fix", &entry, "--yes"], "kept-writes")?;
+    let audit = run(&tool().to_string_lossy(), &["audit", &entry], "", LIMIT)?;
+    assert!(audit.status.code() == Some(1) && audit.stdout.contains("before-sync"), "{}", audit.text());
+    std::fs::remove_file(kept)?;
+    done(&["fix", &entry, "--yes"])?;
     all_have(&cluster, "old")
 }
 

@@ -280,14 +280,13 @@ fn no_command_passes_over_jobs_that_it_may_not_list() -> io::Result<()> {
             format!("plan {replica} failover --max-time {NO_SEARCH}"),
             "not known whether an atomic migration is under way",
         ),
-        (format!("cluster failover {replica}"), "not known whether a node has jobs"),
     ] {
         says(&line, text)?;
     }
-    // The failover has gone on after its warning.
-    let former = stage.cluster.nodes[0].id()?;
-    stage.cluster.wait("all nodes know that the master has become a replica", |c| {
-        c.all(|node| Ok(node.view()?.iter().any(|seen| seen.id == former && seen.flags.contains("slave"))))
-    })?;
-    says(&format!("cluster del-node TO {former}"), "not known whether a node has jobs")
+    let out = stage.tool(&format!("cluster failover {replica}"))?;
+    assert!(out.status.code() == Some(3) && out.stderr.contains("nothing was sent"), "{}", out.text());
+    assert!(
+        stage.cluster.nodes[3].ask("INFO replication")?.text().is_some_and(|it| it.contains("role:slave"))
+    );
+    says(&format!("cluster del-node TO {replica}"), "not known whether a node has jobs")
 }

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use slotproof_model::recipe::LastCopy;
 use slotproof_model::recipe::membership::{Consent, Danger, Manner, Role, Step, leave};
 use slotproof_model::recipe::outcome::{Cause, Goal, Intent, judge};
+use slotproof_model::recipe::rebuild::order_of_copies;
 use slotproof_model::recipe::sighting::{
     Sighting, Sightings, awaits_first_copy, had_none_ahead, hears_stranger, is_ahead_of_master,
-    should_take_over,
+    needs_comparison, should_take_over,
 };
 use slotproof_model::{NodeId, SLOTS, Slot, SlotSet};
 
@@ -308,6 +309,30 @@ fn only_the_expiry_of_keys_that_the_replica_can_have_explains_fewer_keys() {
     assert!(is_ahead(19, 46, 22, |_| ()));
     assert!(is_ahead(19, 3, 3, |it| it.is_from_snapshot = true));
     assert!(is_ahead(19, 3, 3, |it| it.was_never_linked = false));
+}
+
+#[test]
+fn as_many_keys_do_not_show_that_a_restarted_master_has_each_write() {
+    let is_needed = |node, change: fn(&mut Sighting)| {
+        let mut nodes = restarted_shard(22, "first");
+        at(&mut nodes, A).is_durable = false;
+        change(at(&mut nodes, node));
+        assert!(!is_ahead_of_master(id(R), &nodes));
+        needs_comparison(id(R), &nodes)
+    };
+    assert!(is_needed(A, |_| ()));
+    assert!(is_needed(A, |it| it.uptime_s = Some(1000)));
+    assert!(!is_needed(A, |it| it.is_durable = true));
+    assert!(!is_needed(A, |it| it.vote_requests = 1));
+    assert!(!is_needed(R, |it| it.holding.is_linked = true));
+    assert!(!is_needed(R, |it| it.holding.keys = Some(0)));
+}
+
+#[test]
+fn only_offsets_of_one_stream_order_two_copies() {
+    assert_eq!(order_of_copies(("abcd", 9), ("ab", 7)), Some(std::cmp::Ordering::Greater));
+    assert_eq!(order_of_copies(("abcd", 9), ("ac", 7)), None);
+    assert_eq!(order_of_copies(("abcd", 9), ("abcd", 0)), None);
 }
 
 #[test]

@@ -78,6 +78,15 @@ pub(super) struct Fixing {
     /// No value is replaced, but a key that a client has deleted since comes back.
     #[arg(long)]
     restore_kept: bool,
+    /// Bring misplaced keys to the owners of their slots. A key that a client has deleted there comes back.
+    #[arg(long)]
+    accept_misplaced: bool,
+    /// Let in nodes that stay out because their files are old. The writes that these files lack are lost.
+    #[arg(long)]
+    accept_old_files: bool,
+    /// Finish an interrupted move, or take it back, even if a master evicts keys to make room.
+    #[arg(long)]
+    accept_evictions: bool,
     /// The new address of a node that its peers know at another one. May be given several
     /// times, or with commas.
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
@@ -94,6 +103,9 @@ impl Fixing {
         options.take_back = self.take_back;
         options.discard_last_copy = self.discarding.discard_last_copy;
         options.restore_kept = self.restore_kept;
+        options.accept_misplaced = self.accept_misplaced;
+        options.accept_old_files = self.accept_old_files;
+        options.accept_evictions = self.accept_evictions;
         options.new_addresses.clone_from(&self.node);
         options.wanted = Fix {
             search_multiple_owners: self.search_multiple_owners,
@@ -173,7 +185,7 @@ pub(super) struct Moves {
     /// the other one.
     #[arg(long, alias = "cluster-replace")]
     replace: bool,
-    /// Answer all questions with yes.
+    /// Ask no questions. This accepts no loss of data, which needs an option of its own.
     #[arg(long, alias = "cluster-yes")]
     yes: bool,
 }

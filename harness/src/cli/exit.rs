@@ -62,14 +62,17 @@ pub(super) const PLAN_FIX: Statuses = &[
     (Success, "the cluster needs no repair, or --yes has repaired it"),
     (Failure, "the cluster needs a repair, and nothing was sent"),
     (Mistake, "wrong arguments, a node does not answer, or the repair could not be planned or finished"),
-    (InDoubt, "--yes has repaired the cluster, but data may be missing"),
+    (InDoubt, "--yes has repaired the cluster, but data may be missing, or a check could not be made"),
 ];
 
 pub(super) const CLUSTER: Statuses = &[
     (Success, "the command is complete, and no master has lost data during a change"),
     (Failure, "the command was refused, has failed, or has found a problem"),
     WRONG_ARGUMENTS,
-    (InDoubt, "the change is complete, but data may be missing: the message names the slots and the copies"),
+    (
+        InDoubt,
+        "the change is complete, but data may be missing, or a check could not be made: the message says which",
+    ),
     (Interrupted, "stopped by Ctrl-C"),
 ];
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use slotproof::admin::manager::{Reshard, is_doubt};
-use slotproof::admin::operate::carry_out_among;
+use slotproof::admin::operate::{FixOptions, carry_out_with};
 use slotproof::admin::planner::{
     Answer, By, Change, Faults, Limits, MoveTerms, Repair, SavedCluster, Server, Strategy, Tool,
     plan_repair_among, report_replacement, report_slots_with, report_with,
@@ -27,7 +27,8 @@ use super::replace::Replacing;
 const PATIENCE: Duration = Duration::from_secs(5);
 
 /// The options of `cluster fix`, each with what it does that a planned repair does not.
-const OF_FIX: [(&str, Option<&str>); 10] = [
+const OF_FIX: [(&str, Option<&str>); 11] = [
+    ("accept_evictions", Some("lets a master evict keys to make room for those of an open slot")),
     ("discard_last_copy", Some("lets a node copy a master that may lack its writes")),
     ("search_multiple_owners", None),
     ("timeout", None),
@@ -258,7 +259,9 @@ fn work(args: &Plan) -> io::Result<Exit> {
             Err(io::Error::other("saved views do not show the keys: plan this on the live cluster"))
         }
         What::Fix { at, how } => {
-            return fix(args, &entry, &first_and_others(at).1, &access, &limits, how.options().1.yes);
+            let (mut options, moves) = how.options();
+            options.other_nodes = first_and_others(at).1;
+            return fix(args, &entry, &options, &access, &limits, moves.yes);
         }
         What::Replace { .. } => report_replacement(&entry, node, &access, &limits),
         What::Reshard { how, .. } => match (how.named_slots(), &saved) {
@@ -310,15 +313,16 @@ fn show(args: &Plan, planned: &Planned<'_>) -> io::Result<Exit> {
 fn fix(
     args: &Plan,
     entry: &str,
-    others: &[String],
+    options: &FixOptions,
     access: &Access,
     limits: &Limits,
     yes: bool,
 ) -> io::Result<Exit> {
+    let others = &options.other_nodes;
     let given = Vec::from_iter(OF_FIX.into_iter().filter(|(id, _)| is_given(id)));
     // The planned commands could do the opposite of such an option, so they are not sent then.
     if yes && given.is_empty() {
-        carry_out_among(&mut Terminal::new()?, entry, others, access, limits, true)?;
+        carry_out_with(&mut Terminal::new()?, entry, access, options, limits, true)?;
         return Ok(Exit::Success);
     }
     let repair = plan_repair_among(entry, others, access, limits);

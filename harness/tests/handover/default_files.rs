@@ -71,7 +71,7 @@ fn a_target_that_crashes_before_its_next_snapshot_has_the_moved_keys() -> io::Re
     let target = &mut cluster.nodes[1];
     target.connect()?.ask(&["CONFIG", "SET", "save", "3600 1", "rdb-key-save-delay", "600000000"])?;
     target.ask("ACL SETUSER default -bgsave")?;
-    says(&done(&moving(&from, &to, &[]))?, &["has no snapshot with its new keys"]);
+    crate::support::in_doubt(&moving(&from, &to, &[]), "has no snapshot with its new keys")?;
     target.kill();
     target.restart()?;
     wait_for("the target has its keys", || Ok(target.ask("DBSIZE").is_ok_and(|keys| keys == Value::Int(60))))

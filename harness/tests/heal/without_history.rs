@@ -1,5 +1,5 @@
-//! All nodes have started from append-only files at new addresses, so only the numbers of keys can show a
-//! last copy. Clients and expiry change these numbers too.
+//! All nodes have started from append-only files at new addresses, so only the keys can show a last copy.
+//! Clients and expiry change them too.
 
 use std::fs;
 use std::io::{self, Write};
@@ -114,12 +114,7 @@ pub(super) fn expiry_before_an_introduction(program: Program) -> io::Result<()> 
     let mut site = with_doomed_key(program)?;
     let (key, keys) = (key_of(0, 1), site.cluster.nodes[0].ask("DBSIZE")?);
     let expire = format!("*3\r\n$9\r\nPEXPIREAT\r\n${}\r\n{key}\r\n$1\r\n1\r\n", key.len());
-    let append = |node: &Node| {
-        let mut files = fs::read_dir(node.dir.join("appendonlydir"))?.flatten().map(|it| it.path());
-        let file = files.find(|it| it.to_string_lossy().ends_with(".incr.aof")).expect("a file of writes");
-        fs::OpenOptions::new().append(true).open(file)?.write_all(expire.as_bytes())
-    };
-    moved(&mut site, |site| [0, 3].into_iter().try_for_each(|n| append(&site.cluster.nodes[n])))?;
+    moved(&mut site, |site| [0, 3].into_iter().try_for_each(|n| append(&site.cluster.nodes[n], &expire)))?;
     site.cluster.wait("the key has expired", |c| Ok(c.nodes[FIRST_MASTER].ask("DBSIZE")? != keys))?;
     site.is_healed_by("cluster fix ALL --yes")
 }
@@ -143,6 +138,38 @@ pub(super) fn a_lost_file_beside_deletions(program: Program) -> io::Result<()> {
     site.tool(&format!("cluster failover {last} --takeover"), 0)?;
     site.tool("cluster fix ALL --yes --discard-last-copy", 3)?;
     has_all_writes(&site)
+}
+
+/// The file of the first master lacks a change of a key, which its replica has.
+pub(super) fn a_lost_change(program: Program) -> io::Result<()> {
+    let mut site = with_doomed_key(program)?;
+    let change = format!("*3\r\n$3\r\nSET\r\n${}\r\n{}\r\n$3\r\nnew\r\n", key_of(0, 0).len(), key_of(0, 0));
+    moved(&mut site, |site| append(&site.cluster.nodes[3], &change))?;
+    let (replica, others) = (&site.cluster.nodes[FIRST_REPLICA], site.addresses()[1..].join(","));
+    let rescue = format!("cluster failover {} --takeover", replica.address());
+    site.cluster.wait("the replica refuses reads", |_| Ok(replica.info("cluster_state")? == "fail"))?;
+    for line in ["cluster fix ALL --yes".into(), format!("cluster fix ONE --node {others} --yes")] {
+        let refusal = site.tool(&line, 1)?.stderr;
+        assert!(refusal.contains(&rescue) && refusal.matches("their keys differ").count() == 1, "{refusal}");
+    }
+    let reads = replica.ask("CONFIG GET cluster-allow-reads-when-down")?;
+    assert!(matches!(reads, Value::Array(pair) if pair[1].text().as_deref() == Some("no")));
+    replica.ask("ACL SETUSER default -type")?;
+    assert!(site.tool("cluster fix ALL --yes", 3)?.stderr.contains("cannot be compared"));
+    replica.ask("ACL SETUSER default +type")?;
+    assert!(text(replica, "INFO")?.contains("link_status:down"));
+    site.tool(&rescue, 0)?;
+    // Nothing can show that the former master had no later write.
+    site.tool("cluster fix ALL --yes --discard-last-copy", 3)?;
+    assert_eq!(site.first_value()?.text().as_deref(), Some("new"));
+    Ok(())
+}
+
+/// Adds requests to the append-only file of a stopped node.
+fn append(node: &Node, requests: &str) -> io::Result<()> {
+    let mut files = fs::read_dir(node.dir.join("appendonlydir"))?.flatten().map(|it| it.path());
+    let file = files.find(|it| it.to_string_lossy().ends_with(".incr.aof")).expect("a file of writes");
+    fs::OpenOptions::new().append(true).open(file)?.write_all(requests.as_bytes())
 }
 
 pub(super) fn a_lost_file_during_the_wait(program: Program) -> io::Result<()> {

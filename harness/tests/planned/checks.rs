@@ -427,7 +427,7 @@ fn hidden_keys_at_the_target_stop_a_reshard_until_fix_has_run() -> io::Result<()
     client.ask(&["SET", &key(1), "old"])?;
     client.ask(&["CLUSTER", "SETSLOT", "0", "STABLE"])?;
     both_refuse(&from, &from, &to, &[&format!("{to} hides 1 key"), "First: slotproof cluster fix"])?;
-    done(&["fix", &from, "--yes"])?;
+    done(&["fix", &from, "--yes", "--accept-misplaced"])?;
     reshard(&from, &to)?;
     checked(&cluster, 2)
 }

@@ -42,6 +42,8 @@ fn a_backup_outlives_the_copy_of_an_empty_replica() -> io::Result<()> {
         [0, replica].into_iter().try_for_each(|node| cluster.nodes[node].restart())?;
         cluster.wait_settled()?;
         all_have(&cluster, "saved")?;
+        crate::support::in_doubt(&["fix", &entry, "--yes"], "kept-writes")?;
+        fs::remove_file(cluster.nodes[replica].dir.join("dump.rdb.before-sync"))?;
         done(&["fix", &entry, "--yes"])?;
     }
     Ok(())

@@ -52,7 +52,9 @@ fn fix_names_the_slots_that_have_lost_their_keys() -> io::Result<()> {
     let mut cluster = after_import(3)?;
     lose_journal(&mut cluster.nodes[0])?;
     start_first(&mut cluster)?;
-    let out = operate(&["fix", &cluster.nodes[1].address(), "--yes"], "")?;
+    let fix = ["fix", &cluster.nodes[1].address(), "--yes", "--accept-old-files"];
+    crate::support::refused(&fix[..3], "add --accept-old-files");
+    let out = operate(&fix, "")?;
     assert!(out.status.code() == Some(3) && out.stderr.contains("(slots 0-99)"), "{}", out.text());
     logs(&cluster, 0, "I join the cluster without the keys")?;
     cluster.wait("a snapshot has the loss", |c| {

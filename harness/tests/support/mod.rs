@@ -179,3 +179,12 @@ fn a_code_without_its_meaning_is_noticed() {
     assert_eq!(bare_code("Risk: (H02)"), Some("H02"));
     assert_eq!(bare_code("clients find every key (S6). Read: slotproof explain S6 H40b"), None);
 }
+
+/// Runs `slotproof cluster`, and checks that it ends with status 3 and this text, and reports no success.
+#[track_caller]
+pub(crate) fn in_doubt(words: &[&str], text: &str) -> io::Result<Output> {
+    let out = operate(words, "")?;
+    assert!(out.status.code() == Some(3) && out.stderr.contains(text), "no {text:?} in {}", out.text());
+    assert!(!out.text().contains("is in order") && !out.text().contains("and verified"), "{}", out.text());
+    Ok(out)
+}

@@ -3,7 +3,7 @@
 //! Each such *lone* node is a master that knows no other node, whichever role it had. Only its keys
 //! show its slots, and only its replication history shows which copy of a shard is the newest.
 
-use std::cmp::Reverse;
+use std::cmp::{Ordering, Reverse};
 
 use super::sighting::Sighting;
 use crate::compact::Gather;
@@ -139,6 +139,14 @@ pub fn outbid(masters: &[Holder], needs_proof: bool) -> Option<[&Holder; 2]> {
             && !rival.supersedes(it)
             && (needs_proof || it.data.holding.keys > rival.data.holding.keys)
     })
+}
+
+/// Orders two copies of a shard by their replication IDs and offsets. The greater one has each write of
+/// the other. Returns `None` if the places do not show that. An ID may have only its first digits.
+pub fn order_of_copies((id, offset): (&str, u64), (other_id, other_offset): (&str, u64)) -> Option<Ordering> {
+    // A master without a backlog does not count its writes, so its offset 0 says nothing.
+    let is_one_stream = id.starts_with(other_id) || other_id.starts_with(id);
+    (is_one_stream && offset > 0 && other_offset > 0).then(|| offset.cmp(&other_offset))
 }
 
 impl Holder {

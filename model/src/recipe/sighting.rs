@@ -173,6 +173,16 @@ pub fn is_ahead_of_master(replica: NodeId, nodes: &Sightings) -> bool {
         && shard(replica, nodes).filter(is_ahead).all(|id| nodes[&id].offset() <= nodes[&replica].offset())
 }
 
+/// Whether only the values can show that a replica has no write which its master lacks. An append-only
+/// file of Redis or Valkey has no history, and a master that has lost changes has as many keys as before.
+pub fn needs_comparison(replica: NodeId, nodes: &Sightings) -> bool {
+    // A master that has won an election got its data from its predecessor, and not from its files.
+    let may_lack_writes = |master: &Sighting| !master.is_durable && master.vote_requests == 0;
+    matches!(last_copy(replica, nodes), Some(LastCopy::OtherHistory | LastCopy::FewerKeys))
+        && nodes.get(&leader(replica, nodes)).is_some_and(may_lack_writes)
+        && !has_foreign_copy(replica, nodes)
+}
+
 /// Whether a takeover is the first choice for a replica that [is ahead](is_ahead_of_master). It loses the
 /// writes that the master has accepted since its restart.
 #[doc(hidden)]

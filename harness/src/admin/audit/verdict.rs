@@ -26,10 +26,8 @@ pub(crate) enum Demand {
 
 impl Demand {
     pub(crate) fn is_missed_by(self, finding: &Finding) -> bool {
-        // A last copy has an exit status of its own, a job that has ended cannot be repaired, and a
-        // refused request shows no fault of the cluster.
-        let excused =
-            [Further::LastCopy.into(), Further::UnconfirmedMigration.into(), Kind::RefusedRequest.into()];
+        // These have an exit status of their own.
+        let excused = [&doubtful()[..], &[Further::LastCopy.into()]].concat();
         let is_demanded = match self {
             Self::Health => finding.level == Level::Fault,
             Self::Service => {
@@ -56,6 +54,7 @@ pub(crate) fn lasting(
         Further::UnreachableAddress.into(),
         Further::UnconfirmedMigration.into(),
         Further::LastCopy.into(),
+        Further::KeptWrites.into(),
     ];
     let started = Instant::now();
     loop {
@@ -75,6 +74,19 @@ pub(crate) fn lasting(
 pub(crate) fn problems(findings: &[Finding]) -> Option<String> {
     let kinds = Vec::from_iter(findings.iter().filter(|it| it.level == Level::Fault).map(|it| it.kind));
     (!kinds.is_empty()).then(|| kinds.join(", "))
+}
+
+/// Returns a sentence for each finding after which a repair cannot say that no data is missing.
+pub(crate) fn doubts(findings: &[Finding]) -> impl Iterator<Item = String> {
+    findings
+        .iter()
+        .filter(|it| is_among(it, &doubtful()))
+        .map(|it| format!("The audit reports {}", it.brief().text))
+}
+
+/// Returns the kinds that show a loss which no repair undoes, or a check that was not made.
+fn doubtful() -> [About; 3] {
+    [Further::KeptWrites.into(), Further::UnconfirmedMigration.into(), Kind::RefusedRequest.into()]
 }
 
 fn is_among(finding: &Finding, kinds: &[About]) -> bool {

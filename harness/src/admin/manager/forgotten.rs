@@ -1,12 +1,14 @@
-//! Notices a node that runs although all others have forgotten it. No view shows such a node, but it
-//! still sends a heartbeat each second, so the members receive more heartbeats than they send.
+//! Notices a master that all nodes have forgotten. No view shows it. While it runs, it sends a heartbeat
+//! each second, so the members receive more heartbeats than they send. It also leaves a gap in the keys.
 
 use std::io;
 use std::time::Duration;
 
+use slotproof_model::recipe::rebuild::missing_shard;
 use slotproof_model::recipe::sighting::hears_stranger;
+use slotproof_model::{SLOTS, Slot, SlotSet};
 
-use super::{Survey, failed, within};
+use super::{Member, Survey, failed, set_of, within};
 use crate::admin::observe::Reading;
 
 /// How long the heartbeats are counted.
@@ -16,9 +18,25 @@ const WINDOW: Duration = Duration::from_secs(4);
 pub(crate) const UNSEEN: &str = "If the cluster has forgotten a master of these slots (CLUSTER FORGET), its keys will be \
     lost. To keep them, start that master, wait a minute, and run fix with its address.";
 
-/// Fails if a forgotten node runs. It may have the only copy of the slots without an owner, and
-/// deletes their keys when it hears of a new one.
-pub(crate) fn none_runs(survey: &mut Survey) -> io::Result<()> {
+/// Fails if a forgotten master may have the only copy of these slots, which have no owner and no keys. It
+/// deletes their keys when it hears of a new owner.
+pub(crate) fn none_is_left_out(survey: &mut Survey, keyless: &SlotSet) -> io::Result<()> {
+    none_runs(survey)?;
+    let masters = survey.members.iter_mut().filter(|it| it.is_master());
+    let mut holders = masters.map(Member::holder).collect::<io::Result<Vec<_>>>()?;
+    holders.retain(|it| it.used_slots > 0);
+    let Some(first) = holders.first_mut() else { return Ok(()) };
+    first.data.slots = set_of((0..SLOTS).filter(|slot| !keyless.contains(Slot::new(*slot))));
+    missing_shard(&Vec::from_iter(&holders)).map_or(Ok(()), |slot| {
+        Err(failed(format!(
+            "a shard seems to be missing: no node owns a long range of slots from {slot} on, or has a key of it. So \
+             these slots are not assigned.\nTo keep its keys, start its master, and run slotproof cluster fix with that \
+             address. To give them up, use --fix-with-unreachable-masters"
+        )))
+    })
+}
+
+fn none_runs(survey: &mut Survey) -> io::Result<()> {
     // The sent heartbeats are counted over a longer time than the received ones, so the members'
     // own heartbeats make no surplus.
     let sent = heartbeats(survey, "sent")?;

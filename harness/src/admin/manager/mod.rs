@@ -177,7 +177,7 @@ pub struct MoveOptions {
     /// Whether a misplaced value replaces that of the owner, which clients get. Only `fix` uses
     /// this.
     pub take_misplaced: bool,
-    /// Whether all questions are answered with yes.
+    /// Whether no question is asked. This accepts no loss of data.
     pub yes: bool,
     /// What is explored before any slot is moved.
     pub plan_first: PlanFirst,
@@ -227,6 +227,22 @@ impl MoveOptions {
 /// Asks a question that must be answered with yes. Does not ask if `yes` is set.
 pub(crate) fn accepted(console: &mut dyn Console, yes: bool, question: &str) -> io::Result<bool> {
     Ok(yes || console.ask(question)?.trim().eq_ignore_ascii_case("yes"))
+}
+
+/// What the operator has said in advance about a step that can lose data.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Permit {
+    /// Whether no question is asked. That alone accepts no loss.
+    pub(crate) yes: bool,
+    /// Whether the option for this loss is given.
+    pub(crate) has_option: bool,
+}
+
+impl Permit {
+    /// Whether the loss is accepted: by the answer to a question that names it, or else by its option.
+    pub(crate) fn is_granted(self, console: &mut dyn Console, question: &str) -> io::Result<bool> {
+        if self.yes { Ok(self.has_option) } else { accepted(console, false, question) }
+    }
 }
 
 /// Says that no model has checked a step of a repair.

@@ -59,6 +59,17 @@ pub(crate) fn introduce(
     reunion::without_strays(&all, &access, || tell_masters_first(console, survey, named))
 }
 
+/// Returns the replicas among these nodes (`host:port`) that have an old address of their master. They keep
+/// their data until they are introduced.
+pub(crate) fn estranged(survey: &Survey, given: &[String]) -> BTreeSet<NodeId> {
+    let named = Vec::from_iter(given.iter().filter_map(|address| Named::ask(address, survey).ok()));
+    let is_estranged = |replica: &&Member| {
+        let master = named.iter().find(|it| Some(it.member.id) == replica.master);
+        master.is_some_and(|it| replica.seen(&it.member.id).is_some_and(|seen| !is_at(seen, &it.address)))
+    };
+    named.iter().map(|it| &it.member).filter(is_estranged).map(|it| it.id).collect()
+}
+
 fn tell_masters_first(
     console: &mut dyn Console,
     survey: &mut Survey,

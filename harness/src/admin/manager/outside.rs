@@ -10,7 +10,7 @@ use slotproof_model::recipe::{Exclusion, Readmission};
 
 use super::shell::quote;
 use super::survey::{Member, Survey};
-use super::{Console, JOINING, accepted, failed, not_explored, within};
+use super::{Console, JOINING, Permit, failed, not_explored, within};
 use crate::admin::observe::Reading;
 use crate::admin::reshard::{Access, Peer};
 
@@ -88,7 +88,7 @@ pub(crate) fn let_in(
     console: &mut dyn Console,
     entry: &str,
     access: &Access,
-    yes: bool,
+    permit: Permit,
     losses: &mut Vec<String>,
 ) -> io::Result<bool> {
     let mut admitted: BTreeMap<String, Outsider> = BTreeMap::new();
@@ -111,9 +111,10 @@ pub(crate) fn let_in(
                         files exist, or a replica is down. Let in all nodes of this cluster that have old files? (type 'yes' to accept): ";
         if !new.is_empty() && admitted.is_empty() {
             not_explored(console, "letting in nodes with old files");
-            if !accepted(console, yes, question)? {
+            if !permit.is_granted(console, question)? {
                 return Err(failed(
-                    "no node was let in. Start each with its latest files, or start its replica",
+                    "no node was let in. Start each with its latest files, or start its replica. To give up the \
+                     writes that its files lack, add --accept-old-files",
                 ));
             }
         }
@@ -148,12 +149,12 @@ pub(crate) fn let_in_named(
     console: &mut dyn Console,
     addresses: &[String],
     access: &Access,
-    yes: bool,
+    permit: Permit,
     losses: &mut Vec<String>,
 ) -> io::Result<()> {
     for address in addresses {
         if Member::at(address, access).is_err_and(|e| Outsider::of(&e).is_some()) {
-            let_in(console, address, access, yes, losses)?;
+            let_in(console, address, access, permit, losses)?;
         }
     }
     Ok(())

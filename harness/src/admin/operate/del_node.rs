@@ -107,7 +107,7 @@ pub(super) fn remove(
     if let Some(master) = survey.member(&id).and_then(|it| it.master)
         && let Ok(master) = survey.peer(&master)
     {
-        await_file(console, master);
+        await_file(console, master, consent)?;
     }
     if is_linearizable {
         views::await_siblings(console, survey, id)?;

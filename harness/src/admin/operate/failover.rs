@@ -142,7 +142,7 @@ fn prepare(
         return Err(failed(format!("the master of {entry} seems to be down. --force does not wait for it")));
     }
     await_link(console, survey, replica, consent)?;
-    await_file(console, survey.peer(&replica)?);
+    await_file(console, survey.peer(&replica)?, consent)?;
     views::await_member(console, survey, replica)?;
     if old_votes::are_possible(survey.peer(&replica)?)? {
         old_votes::outwait(console, survey.peer(&replica)?)?;

@@ -53,13 +53,12 @@ pub(crate) fn change(
         losses +=
             &format!("\nThe same holds for {}.", counted(outcome.breaks.len() - MAX_BREAKS, "other master"));
     }
-    losses.extend(run.accepted_losses.iter().map(|it| format!("\n{it}")));
+    if let Some(master) = outcome.unwatched.first().filter(|_| ended.is_ok()) {
+        run.doubts.push(format!("A restart of {} would not be noticed: grant +info.", run.called(master)));
+    }
+    losses.extend(run.doubts.iter().map(|it| format!("\n{it}")));
     match (ended, outcome.missed.first()) {
-        (Ok(success), _) if outcome.is_done() && run.accepted_losses.is_empty() => {
-            if let Some(master) = outcome.unwatched.first() {
-                let master = run.called(master);
-                console.warn(format_args!("A restart of {master} would not be noticed: grant +info."));
-            }
+        (Ok(success), _) if outcome.is_done() && run.doubts.is_empty() => {
             console.ok(format_args!("{success}"));
             Ok(())
         }

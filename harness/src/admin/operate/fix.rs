@@ -37,7 +37,7 @@ use crate::admin::manager::jobs::{Job, Jobs};
 use crate::admin::manager::outside::{self, Outsider};
 use crate::admin::manager::replicas::close_stale_marks;
 use crate::admin::manager::{
-    Console, Health, JOINING, MoveOptions, OpenSlot, Survey, copies, counted, failed, introduce,
+    Console, Health, JOINING, MoveOptions, OpenSlot, Permit, Survey, copies, counted, failed, introduce,
     left_unfinished, misplaced, moved, not_explored, wait_for_agreement, within,
 };
 use crate::admin::reshard::Access;
@@ -71,6 +71,13 @@ pub struct FixOptions {
     pub other_nodes: Vec<String>,
     /// Whether a node that has moved or lost its `nodes.conf` copies a master that may lack its writes.
     pub discard_last_copy: bool,
+    /// Whether an interrupted move is finished or taken back although a master evicts keys for it.
+    /// [`MoveOptions::yes`] accepts neither this loss nor the next two.
+    pub accept_evictions: bool,
+    /// Whether nodes with old files are let in. The writes that these files lack are lost.
+    pub accept_old_files: bool,
+    /// Whether misplaced keys go to the owners of their slots, also those that clients have deleted there.
+    pub accept_misplaced: bool,
 }
 
 /// Repairs the cluster as far as possible.
@@ -128,6 +135,7 @@ pub fn fix_with(
                 jobs.refuse(&survey, |_| true)
                     .map_err(|e| failed(format!("no role was changed, because {e}")))?;
             }
+            run.doubts.extend(jobs.unknown_sentences());
             return Ok("No slot needs a repair. The jobs that are under way go on.".into());
         }
         run.require(Goal::InOrder);
@@ -181,7 +189,7 @@ fn repair(
         not_explored(console, "opening each slot for a moment, to find hidden keys");
     }
     copies::none_ahead_of_repair(&survey, &health)?;
-    let mut slots = SlotRepairs::new(how);
+    let mut slots = SlotRepairs::new(how, options);
     if !unexplained.is_empty() {
         let shared: Vec<u16> = unexplained.iter().map(|(slot, _)| *slot).collect();
         slots.several_owners(console, &mut survey, &health, &hidden, &shared)?;
@@ -285,10 +293,11 @@ fn assemble(
     how: &MoveOptions,
 ) -> io::Result<(Survey, Health)> {
     let has_moved = !options.new_addresses.is_empty();
+    let permit = Permit { yes: how.yes, has_option: options.accept_old_files };
     if has_moved {
         not_explored(console, "introducing nodes at new addresses");
         let named = [&options.new_addresses[..], &[entry.into()]].concat();
-        outside::let_in_named(console, &named, access, how.yes, &mut run.accepted_losses)?;
+        outside::let_in_named(console, &named, access, permit, &mut run.doubts)?;
         watch_replicas(console, run, &named, access, options)?;
         let consent = if options.discard_last_copy { Consent::Last } else { Consent::Older };
         moved::introduce(console, &mut Survey::take(entry, access)?, &options.new_addresses, consent)?;
@@ -296,7 +305,7 @@ fn assemble(
     let first = wait_for_agreement(entry, access);
     let is_missed =
         first.as_ref().map_or_else(|e| Outsider::of(e).is_some(), |(it, _)| !it.absent.is_empty());
-    let has_joined = is_missed && outside::let_in(console, entry, access, how.yes, &mut run.accepted_losses)?;
+    let has_joined = is_missed && outside::let_in(console, entry, access, permit, &mut run.doubts)?;
     if !has_moved && !has_joined {
         return first;
     }

@@ -17,7 +17,9 @@ use slotproof_model::{NodeId, Slot};
 use super::misplaced;
 use super::moves::{step, stopped};
 use super::slots::SlotRepairs;
-use crate::admin::manager::{Console, MoveOptions, Survey, accepted, counted, failed, not_explored, set_of};
+use crate::admin::manager::{
+    Console, MoveOptions, Permit, Survey, accepted, counted, failed, not_explored, set_of,
+};
 use crate::admin::observe::{count_redirections, count_writes};
 use crate::admin::readiness::{Filling, Receiver};
 use crate::admin::reshard::{Gathered, Move, MoveStep, Operator, Transport};
@@ -48,7 +50,7 @@ impl Halfway {
             blocked: BTreeSet::new(),
             is_accepted: how.yes,
             quiet: BTreeMap::new(),
-            may_evict: how.yes,
+            may_evict: false,
             watcher: None,
         }
     }
@@ -82,14 +84,7 @@ impl Halfway {
             let question = format!(
                 "{from} would evict keys too if the move were taken back. Finish such moves anyway? (type 'yes' to accept): "
             );
-            self.may_evict = accepted(console, self.may_evict, &question)?;
-            if !self.may_evict {
-                let state = format!("slot {} stays open, and clients find all its keys", it.slot);
-                return Err(failed(format!(
-                    "{state}. Raise maxmemory at {from} or at {to}. {}",
-                    progress(at)
-                )));
-            }
+            self.allow_eviction(console, slots, &question, (it.slot, &format!("{from} or at {to}")), at)?;
         }
         // An operator follows the usual recipe by itself, also when a master is replaced meanwhile.
         if !slots.checked(console, it.slot, it.to).is_usual {
@@ -139,10 +134,29 @@ impl Halfway {
         self.take_back(console, survey, operator, slots, it, at)
     }
 
-    /// Whether clients ask a source for keys that it lacks. A source that does not tell counts as quiet, and
-    /// [`Self::take_back`] then warns.
+    /// Fails unless the operator accepts that a master evicts keys. `full` names the masters that lack room.
+    fn allow_eviction(
+        &mut self,
+        console: &mut dyn Console,
+        slots: &SlotRepairs<'_>,
+        question: &str,
+        (slot, full): (u16, &str),
+        at: (usize, usize),
+    ) -> io::Result<()> {
+        let permit = Permit { yes: slots.how.yes, has_option: slots.options.accept_evictions };
+        self.may_evict = self.may_evict || permit.is_granted(console, question)?;
+        self.may_evict.then_some(()).ok_or_else(|| {
+            failed(format!(
+                "slot {slot} stays open, and clients find all its keys. Raise maxmemory at {full}, or add \
+                 --accept-evictions. {}",
+                progress(at)
+            ))
+        })
+    }
+
+    /// Whether clients may be asking a source for keys that it lacks. That holds if it does not tell.
     fn redirects_clients(&mut self, operator: &mut Operator, source: NodeId) -> io::Result<bool> {
-        let Ok(before) = count_redirections(operator.master(&source)?)? else { return Ok(false) };
+        let Ok(before) = count_redirections(operator.master(&source)?)? else { return Ok(true) };
         if self.quiet.insert(source, before) == Some(before) {
             return Ok(false);
         }
@@ -166,19 +180,21 @@ impl Halfway {
         let are_in_use = keys > 0 && !is_asked_for && self.redirects_clients(operator, it.from)?;
         if Course::by_clients(are_in_use, is_asked_for) == Course::LeaveOpen {
             return Err(failed(format!(
-                "slot {slot} stays open, and clients find all its keys. They use those at {to}, so taking the \
+                "slot {slot} stays open, and clients find all its keys. They may use those at {to}, so taking the \
                  move back can lose their writes. Change {to} so that it can take the keys, or stop the clients, \
                  and run this command again. --take-back accepts that loss. {}",
                 progress(at)
             )));
         }
+        if would_evict(operator, slot, &it.to, &it.from)? {
+            console.warn(format_args!("{from} would evict keys to make room for those of slot {slot}."));
+            let question = "Take such moves back anyway? (type 'yes' to accept): ";
+            self.allow_eviction(console, slots, question, (slot, &from), at)?;
+        }
         console.step(format_args!(
             "Taking the move back: slot {slot} stays with {from}, and {to} holds {} of it.",
             counted(keys, "key")
         ));
-        if would_evict(operator, slot, &it.to, &it.from)? {
-            console.warn(format_args!("{from} will evict keys to make room for them."));
-        }
         let repair = slots.checked(console, slot, it.from);
         if keys > 0 && !self.is_accepted {
             let question = "Clients miss the keys of the target until they are back. If they write one meanwhile, both \
@@ -200,8 +216,8 @@ impl Halfway {
         // A client that deletes a key before it is back leaves no trace but this count.
         match writes {
             _ if gathered.keys == 0 => {}
-            Err(why) => console.warn(format_args!(
-                "It is not known whether clients have deleted keys of slot {slot} that are back now: {why}."
+            Err(why) => slots.doubts.push(format!(
+                "It is not known whether clients have deleted keys of slot {slot} that are back now: {why}"
             )),
             _ if operator.master(&it.from).and_then(count_writes).is_ok_and(|now| now == writes) => {}
             _ => slots.doubts.push(format!(

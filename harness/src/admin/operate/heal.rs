@@ -11,7 +11,7 @@ use slotproof_model::recipe::outcome::Goal;
 use slotproof_model::recipe::sighting::{had_none_ahead, should_take_over};
 
 use super::owners::node_timeout;
-use super::{FixOptions, Run, add_node, del_node, destroy, failover, rebuild, synchronise};
+use super::{FixOptions, Run, add_node, del_node, destroy, failover, newer_replicas, rebuild, synchronise};
 use crate::admin::audit::cure::{self, Cure};
 use crate::admin::audit::has_outdated_address;
 use crate::admin::audit::verdict::{self, Demand};
@@ -19,8 +19,8 @@ use crate::admin::manager::outside::let_in_named;
 use crate::admin::manager::roster::Roster;
 use crate::admin::manager::sightings::Addresses;
 use crate::admin::manager::{
-    Console, JOINING, Member, Survey, Way, accepted, copies, enter, failed, moved, not_explored, replicas,
-    wait_for_agreement, within,
+    Console, JOINING, Member, Permit, Survey, Way, accepted, copies, doubt, enter, failed, is_doubt, moved,
+    not_explored, replicas, wait_for_agreement, within,
 };
 use crate::admin::readiness;
 use crate::admin::reshard::Access;
@@ -56,7 +56,8 @@ impl<'a> Healing<'a> {
         if self.addresses.is_empty() {
             return Ok(());
         }
-        let_in_named(console, &self.addresses, self.access, self.yes, &mut run.accepted_losses)?;
+        let permit = Permit { yes: self.yes, has_option: self.options.accept_old_files };
+        let_in_named(console, &self.addresses, self.access, permit, &mut run.doubts)?;
         let roster = Roster::take(&self.addresses, self.access)?;
         let mut all = roster.named.clone();
         all.extend(roster.survey.addresses());
@@ -65,6 +66,9 @@ impl<'a> Healing<'a> {
         let named = self.addresses.iter().map(|address| Member::at(address, self.access));
         let named = Survey::of_members(&self.entry, self.access, named.collect::<io::Result<_>>()?);
         run.warn_of_last_copies(console, &named);
+        if !self.options.discard_last_copy {
+            spare_estranged(console, run, &named, &self.addresses)?;
+        }
         let gives_up_shards = self.options.wanted.with_unreachable_masters;
         self.apply(console, run, |roster| cure::of_members(roster, gives_up_shards)).map(drop)
     }
@@ -80,6 +84,7 @@ impl<'a> Healing<'a> {
         let findings = verdict::lasting(&self.entry, self.access, demand, patience.min(JOINING))?;
         findings.iter().for_each(|it| console.event(&it.brief()));
         run.is_audited = true;
+        run.doubts.extend(verdict::doubts(&findings));
         match verdict::problems(&findings) {
             None => Ok("The cluster is in order.".into()),
             Some(kinds) if findings.iter().any(|it| demand.is_missed_by(it)) => Err(failed(format!(
@@ -286,10 +291,28 @@ impl<'a> Healing<'a> {
 }
 
 fn not_introduced(why: io::Error) -> io::Error {
-    failed(format!(
-        "{why}\nNo node was introduced. After a takeover, repeat this command. To let each named replica \
-         synchronise, add --discard-last-copy"
-    ))
+    let advice = "No node was introduced. After a takeover, repeat this command. To let each named replica \
+                  synchronise, add --discard-last-copy";
+    with_advice(&why, advice)
+}
+
+fn with_advice(why: &io::Error, advice: &str) -> io::Error {
+    let text = format!("{why}\n{advice}");
+    if is_doubt(why) { doubt(text) } else { failed(text) }
+}
+
+/// Fails if an introduction of these nodes (`host:port`) could cost a replica a write. This comes before
+/// any master serves again, because the writes of clients would make the copies differ.
+fn spare_estranged(
+    console: &mut dyn Console,
+    run: &mut Run,
+    survey: &Survey,
+    named: &[String],
+) -> io::Result<()> {
+    let replicas = moved::estranged(survey, named);
+    newer_replicas::refuse(console, survey, &replicas).map_err(not_introduced)?;
+    run.spared.extend(replicas);
+    Ok(())
 }
 
 /// Notes the history of the named replicas and of their masters, before clients can delete keys there.
@@ -309,6 +332,7 @@ pub(super) fn watch_replicas(
     if !options.discard_last_copy {
         let now = survey.sight(&masters);
         copies::none_ahead(&survey, &now, |id| should_take_over(*id, &now)).map_err(not_introduced)?;
+        spare_estranged(console, run, &survey, named)?;
     }
     survey.members.retain(|it| !it.is_master() || masters.contains(&it.id));
     run.begin(console, &survey, &Addresses::new())
@@ -330,12 +354,13 @@ pub(super) fn correct_addresses(
     for (replica, master) in moved::misdirected(survey) {
         let now = survey.sight(&[replica]);
         // Clients delete keys as soon as this run lets the master serve again.
+        let advice = "It dials an old address of its master. To let it synchronise, add --discard-last-copy";
         if !options.discard_last_copy && !had_none_ahead(&run.before, &now) {
-            copies::none_ahead(survey, &now, |_| true).map_err(|e| {
-                failed(format!(
-                    "{e}\nIt dials an old address of its master. To let it synchronise, add --discard-last-copy"
-                ))
-            })?;
+            copies::none_ahead(survey, &now, |_| true).map_err(|e| with_advice(&e, advice))?;
+        }
+        if !options.discard_last_copy && !run.spared.contains(&replica) {
+            newer_replicas::refuse(console, survey, &[replica].into())
+                .map_err(|e| with_advice(&e, advice))?;
         }
         let [node, address] = [replica, master].map(|id| survey.called(&id));
         console.step(format_args!("Telling the replica {node} that its master runs at {address}."));

@@ -8,11 +8,13 @@ use slotproof_model::recipe::{Command, Step};
 use super::slots::SlotRepairs;
 use crate::admin::manager::misplaced::{FOUND_AGAIN, Misplaced, report};
 use crate::admin::manager::troubles::Holders;
-use crate::admin::manager::{Console, Health, Survey, accepted, counted, failed, set_of};
+use crate::admin::manager::{Console, Health, Permit, Survey, counted, failed, set_of};
 use crate::admin::reshard::{Gathered, Move, MoveStep, Transport};
 
 /// The greatest number of keys with two values that are printed.
 const MAX_SHOWN: usize = 10;
+/// The end of a refusal to move misplaced keys.
+pub(super) const CONSENT: &str = "To accept that deleted keys may come back, add --accept-misplaced";
 
 /// Moves misplaced keys to the owners of their slots. A value at the owner is replaced only if
 /// an option allows it.
@@ -31,9 +33,10 @@ pub(super) fn bring_home(
     // A cancelled import leaves keys that only this node has. A lost reply to MIGRATE leaves copies
     // of keys that clients may have deleted since.
     console.say(format_args!("{FOUND_AGAIN}"));
-    if !accepted(console, slots.how.yes, "Bring them to the owners of their slots? (type 'yes' to accept): ")?
-    {
-        return Err(failed(format!("not brought to the owners of their slots: {keys}")));
+    let has_option = slots.options.accept_misplaced || slots.how.take_misplaced;
+    let question = "Bring them to the owners of their slots? (type 'yes' to accept): ";
+    if !(Permit { yes: slots.how.yes, has_option }).is_granted(console, question)? {
+        return Err(failed(format!("not brought to the owners of their slots: {keys}. {CONSENT}")));
     }
     let (mut keys, mut moves) = (Holders::new(), BTreeMap::new());
     for found @ &Misplaced { slot, holder, .. } in all {

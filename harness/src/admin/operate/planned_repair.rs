@@ -7,10 +7,11 @@ use slotproof_model::recipe::outcome::Goal;
 
 use super::heal::{Healing, correct_addresses};
 use super::kept::{read_back, with_doubts};
+use super::misplaced::CONSENT;
 use super::moves::resume_journals;
 use super::{FixOptions, change};
 use crate::admin::manager::replicas::close_stale_marks;
-use crate::admin::manager::{self, Console, Survey, accepted, quote};
+use crate::admin::manager::{self, Console, Permit, Survey, accepted, quote};
 use crate::admin::planner::{Limits, Sight, examine};
 use crate::admin::reshard::{Access, Gathered, Keep, Transport};
 
@@ -28,31 +29,32 @@ pub fn carry_out(
     limits: &Limits,
     yes: bool,
 ) -> io::Result<()> {
-    carry_out_among(console, entry, &[], access, limits, yes)
+    carry_out_with(console, entry, access, &FixOptions::default(), limits, yes)
 }
 
-/// Like [`carry_out`], with the [addresses of all further nodes](FixOptions::other_nodes).
+/// Like [`carry_out`], with the [addresses of all further nodes](FixOptions::other_nodes), and with consent
+/// to [old files](FixOptions::accept_old_files) or [misplaced keys](FixOptions::accept_misplaced).
 ///
 /// # Errors
 /// As [`carry_out`].
-pub fn carry_out_among(
+pub fn carry_out_with(
     console: &mut dyn Console,
     entry: &str,
-    other_nodes: &[String],
     access: &Access,
+    options: &FixOptions,
     limits: &Limits,
     yes: bool,
 ) -> io::Result<()> {
-    let options = FixOptions { other_nodes: other_nodes.to_vec(), ..FixOptions::default() };
     change(console, |console, run| {
-        let mut healing = Healing::new(entry, access, &options, yes);
+        let mut healing = Healing::new(entry, access, options, yes);
         healing.gather(console, run)?;
         let mut survey = Survey::take(&healing.entry, access)?;
         run.begin_with_all(console, &survey)?;
-        correct_addresses(console, run, &mut survey, &options)?;
+        correct_addresses(console, run, &mut survey, options)?;
         run.require(Goal::InOrder);
         let mut doubts = Vec::new();
-        let ended = repair(console, &healing.entry, access, limits, yes, &mut doubts);
+        let permit = Permit { yes, has_option: options.accept_misplaced };
+        let ended = repair(console, &healing.entry, access, limits, permit, &mut doubts);
         with_doubts(ended, &doubts)?;
         healing.finish(console, run)
     })
@@ -63,10 +65,10 @@ fn repair(
     entry: &str,
     access: &Access,
     limits: &Limits,
-    mut yes: bool,
+    permit: Permit,
     doubts: &mut Vec<String>,
 ) -> io::Result<()> {
-    let mut has_read_journals = false;
+    let (mut yes, mut has_read_journals) = (permit.yes, false);
     for _ in 0..MAX_ROUNDS {
         let (mut survey, repair) = examine(entry, access, limits, Sight::MayOpenSlots)?;
         // The keys of a journal can be delivered only while their slot is open.
@@ -88,7 +90,14 @@ fn repair(
                 "not everything can be repaired like this: slotproof cluster fix does what it can",
             ));
         }
-        yes = yes || accepted(console, false, "Send these commands? (type 'yes' to accept): ")?;
+        let question = "Send these commands? (type 'yes' to accept): ";
+        if repair.treatments.iter().all(|it| !it.needs_consent) {
+            yes = accepted(console, yes, question)?;
+        } else if permit.is_granted(console, question)? {
+            yes = true;
+        } else {
+            return Err(io::Error::other(format!("no misplaced key was moved. {CONSENT}")));
+        }
         if !yes {
             return Err(io::Error::other("nothing was done"));
         }

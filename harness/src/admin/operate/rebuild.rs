@@ -10,7 +10,7 @@ use slotproof_model::{NodeId, Slot, SlotSet};
 use super::{Run, destroy, fingerprint};
 use crate::admin::audit::cure::Cure;
 use crate::admin::manager::roster::Roster;
-use crate::admin::manager::{Console, Health, JOINING, Member, Survey, failed, meet, set_of, within};
+use crate::admin::manager::{Console, Health, JOINING, Member, Survey, doubt, failed, meet, set_of, within};
 
 /// Fails unless the master has had all writes of the duplicate, or has equal keys.
 pub(super) fn loses_nothing(console: &mut dyn Console, roster: &Roster, it: &Duplicate) -> io::Result<()> {
@@ -19,15 +19,17 @@ pub(super) fn loses_nothing(console: &mut dyn Console, roster: &Roster, it: &Dup
     }
     let [node, master] = [it.node, it.master].map(|id| roster.called(&id));
     console.step(format_args!("Comparing the keys of {node} and {master}"));
-    let why = match fingerprint::are_equal([&node, &master], &roster.survey.access) {
+    let compared = fingerprint::are_equal([&node, &master], &roster.survey.access);
+    let why = match &compared {
         Ok(true) => return Ok(()),
         Ok(false) => "Their keys differ".into(),
         Err(e) => format!("Their keys cannot be compared ({e})"),
     };
-    Err(failed(format!(
+    let text = format!(
         "{node} and {master} have copies of one shard. {why}, and nothing shows that {master} has had all writes.\n\
          To give up the copy of {node}, add --discard-last-copy. To keep it aside, leave its address out"
-    )))
+    );
+    Err(if compared.is_ok() { failed(text) } else { doubt(text) })
 }
 
 /// A slot without keys that its master gets last. Until then the cluster is down, so two equal copies

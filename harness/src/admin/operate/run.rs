@@ -1,7 +1,7 @@
 //! The one way in which a command that changes a cluster begins: it claims the shards, and notes the
 //! history of each node.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 
@@ -18,8 +18,10 @@ use crate::admin::reshard::{Access, Lookout};
 /// One run of a command. [`change`](super::change) makes it, and judges it in the end.
 #[derive(Default)]
 pub(crate) struct Run {
-    /// A sentence for each loss of keys that the operator has accepted.
-    pub(super) accepted_losses: Vec<String>,
+    /// A sentence for each loss, and for each check that could not be made. Any of them prevents success.
+    pub(crate) doubts: Vec<String>,
+    /// The replicas that are known to lose nothing when they find their masters again.
+    pub(super) spared: BTreeSet<NodeId>,
     pub(super) access: Access,
     claim: Claim,
     is_released: bool,

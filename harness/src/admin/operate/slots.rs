@@ -9,6 +9,7 @@ use std::time::Duration;
 use slotproof_model::recipe::{Command, Diagnosis, Step, Trouble, share_out, split_at_recovery};
 use slotproof_model::{NodeId, SlotSet};
 
+use super::FixOptions;
 use super::halfway::Halfway;
 use super::kept::with_doubts;
 use super::misplaced::left;
@@ -29,6 +30,7 @@ const NOT_IN_WORLDS: &str =
 /// The repairs of one run of `fix`.
 pub(super) struct SlotRepairs<'a> {
     pub(super) how: &'a MoveOptions,
+    pub(super) options: &'a FixOptions,
     checker: Checker,
     /// The keys that were counted, and the slots with any trouble, at the last [`Self::look`].
     keys: Holders,
@@ -40,10 +42,11 @@ pub(super) struct SlotRepairs<'a> {
 }
 
 impl<'a> SlotRepairs<'a> {
-    pub(super) fn new(how: &'a MoveOptions) -> Self {
+    pub(super) fn new(how: &'a MoveOptions, options: &'a FixOptions) -> Self {
         let time = if how.plan_first == PlanFirst::Nothing { Duration::ZERO } else { how.plan_time };
         Self {
             how,
+            options,
             checker: Checker::new(time),
             keys: Holders::new(),
             troubles: BTreeMap::new(),
@@ -139,7 +142,7 @@ impl<'a> SlotRepairs<'a> {
         keys.iter().for_each(|(slot, held)| groups[held.len().min(2)].push(*slot));
         masterless::not_at_replicas(survey, &set_of(groups[0].iter().copied()))?;
         if !groups[0].is_empty() && !gives_up_masters {
-            forgotten::none_runs(survey)?;
+            forgotten::none_is_left_out(survey, &set_of(groups[0].iter().copied()))?;
         }
         let risk = survey.advice_without_slots().map_or(forgotten::UNSEEN.into(), |advice| advice + ".");
         console.warn(format_args!("{risk}"));

@@ -26,7 +26,7 @@ impl Run {
     ///
     /// # Errors
     /// When the snapshot of a master fails, or the operator stops the wait.
-    pub(super) fn save_targets(&self, console: &mut dyn Console, after: &Sightings) -> io::Result<bool> {
+    pub(super) fn save_targets(&mut self, console: &mut dyn Console, after: &Sightings) -> io::Result<bool> {
         let targets = Vec::from_iter(after.iter().filter(|(id, now)| self.has_got_keys(**id, now)));
         let targets = Vec::from_iter(targets.into_iter().map(|(id, _)| *id));
         let replicas = after.iter().filter(|(_, it)| it.holding.is_linked).filter_map(|(id, it)| {
@@ -48,17 +48,18 @@ impl Run {
     }
 
     /// Lets nodes save at the same time. A replica comes with its master.
-    fn save(&self, console: &mut dyn Console, nodes: Vec<(NodeId, Option<NodeId>)>) -> io::Result<bool> {
-        let mut failures = Vec::new();
+    fn save(&mut self, console: &mut dyn Console, nodes: Vec<(NodeId, Option<NodeId>)>) -> io::Result<bool> {
+        let (mut failures, mut refusals) = (Vec::new(), Vec::new());
         let mut fail = |console: &mut dyn Console, (id, master): (NodeId, Option<NodeId>), e: io::Error| {
             let text = format!(
                 "{} has no snapshot with its new keys, so a restart can lose them ({e}). Send it BGSAVE",
                 self.addresses[&id]
             );
-            // The users of earlier releases lack the permissions, and their moves must keep working.
-            match master.is_some() || e.kind() == io::ErrorKind::Unsupported {
-                true => console.warn(format_args!("{text}.")),
-                false => failures.push(text),
+            match (master, e.kind()) {
+                // The snapshot of its master has the keys.
+                (Some(_), _) => console.warn(format_args!("{text}.")),
+                (None, io::ErrorKind::Unsupported) => refusals.push(format!("{text}.")),
+                (None, _) => failures.push(text),
             }
         };
         let mut open = Vec::new();
@@ -78,6 +79,7 @@ impl Run {
             Ok(open.is_empty() || console.stopped())
         })?;
         open.into_iter().for_each(|(node, _)| fail(console, node, failed("the wait for it was ended")));
+        self.doubts.append(&mut refusals);
         match failures.is_empty() {
             true => Ok(has_asked),
             false => Err(failed(format!("the change is complete, but {}", failures.join(".\nAlso, ")))),

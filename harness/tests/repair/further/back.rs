@@ -155,6 +155,31 @@ fn a_move_is_not_finished_by_evicting_keys() -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
+fn yes_is_no_consent_to_an_eviction() -> io::Result<()> {
+    let cluster = halfway(&ours())?;
+    let (source, target) = (&cluster.nodes[0], &cluster.nodes[1]);
+    source.ask(&format!("SETRANGE {} 20000000 x", key_of(SLOTS[0], 0)))?;
+    set_asking(target, &key_of(SLOTS[0], 1000), &"x".repeat(20_000_000))?;
+    for node in [source, target] {
+        let info = node.ask("INFO memory")?.text().unwrap_or_default();
+        let used = info.lines().find_map(|line| line.strip_prefix("used_memory:")?.parse::<u64>().ok());
+        let limit = used.expect("a number") + 5_000_000;
+        node.ask(&format!("CONFIG SET maxmemory {limit} maxmemory-policy allkeys-lru"))?;
+    }
+    let fix = ["fix", &target.address(), "--yes"];
+    let sizes = || Ok::<_, io::Error>([source.ask("DBSIZE")?, target.ask("DBSIZE")?]);
+    let before = sizes()?;
+    for option in [&[][..], &["--take-back"]] {
+        refused(&[&fix, option].concat(), "add --accept-evictions");
+        assert_eq!(sizes()?, before);
+    }
+    operate(&[&fix[..], &["--accept-evictions"]].concat(), "")?;
+    assert_ne!(sizes()?, before);
+    Ok(())
+}
+
+#[test]
 #[ignore = "needs Redis 8.8, Valkey 9.1 and redis-server 7.0"]
 fn a_move_to_a_target_that_cannot_read_the_dumps_is_taken_back() -> io::Result<()> {
     for source in [redis_8(), valkey()] {

@@ -73,14 +73,18 @@ fn hidden_keys_come_back(repair: impl Fn(&str) -> io::Result<()>) -> io::Result<
 #[test]
 #[ignore = "needs Redis 8.8"]
 fn fix_finds_hidden_keys() -> io::Result<()> {
-    hidden_keys_come_back(|entry| slotproof_says(&["cluster", "fix", entry, "--yes"])?.success().map(drop))
+    hidden_keys_come_back(|entry| {
+        slotproof_says(&["cluster", "fix", entry, "--yes", "--accept-misplaced"])?.success().map(drop)
+    })
 }
 
 #[test]
 #[ignore = "long: 15 s, needs Redis 8.8"]
 fn a_planned_repair_finds_hidden_keys() -> io::Result<()> {
     hidden_keys_come_back(|entry| {
-        slotproof_says(&["plan", entry, "fix", "--yes", "--max-time", PLAN_LIMIT])?.success().map(drop)
+        slotproof_says(&["plan", entry, "fix", "--yes", "--accept-misplaced", "--max-time", PLAN_LIMIT])?
+            .success()
+            .map(drop)
     })
 }
 

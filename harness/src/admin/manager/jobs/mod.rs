@@ -22,7 +22,7 @@ pub(crate) use shards::{all_shards, leader, readings, shard, silent_replica, sup
 
 use super::event::{Event, EventKind};
 use super::shell::quote;
-use super::{AGREEMENT, Console, Survey, failed, within};
+use super::{AGREEMENT, Console, Survey, doubt, failed, within};
 use crate::admin::observe::Reading;
 
 /// The greatest number of jobs that a message names.
@@ -94,13 +94,15 @@ impl Jobs {
             let more = self.all.len() - MAX_SHOWN;
             console.say(format_args!("    and {more} more; slotproof audit --json shows them."));
         }
-        self.warn_of_unknown(console);
+        self.unknown_sentences().for_each(|text| console.warn(format_args!("{text}")));
     }
 
-    fn warn_of_unknown(&self, console: &mut dyn Console) {
-        for why in self.unknown.iter().take(MAX_SHOWN) {
-            console.warn(format_args!("It is not known whether a node has jobs: {why}."));
-        }
+    /// Names the nodes that have not listed their jobs.
+    pub(crate) fn unknown_sentences(&self) -> impl Iterator<Item = String> {
+        self.unknown
+            .iter()
+            .take(MAX_SHOWN)
+            .map(|why| format!("It is not known whether a node has jobs: {why}."))
     }
 
     /// Returns an error if a job is under way for which `concerns` is true. It says how to go on.
@@ -135,10 +137,19 @@ pub(crate) fn certainly_none(survey: &mut Survey) -> io::Result<()> {
     none_under_way(survey)
 }
 
-/// Like [`none_under_way`], for the jobs of one master. Warns of nodes that do not list their jobs.
+/// Like [`none_under_way`], for the jobs of one master. Fails with a [`doubt`] if that master does not
+/// list them.
 pub(crate) fn none_at(console: &mut dyn Console, survey: &mut Survey, master: NodeId) -> io::Result<()> {
     let jobs = Jobs::read_once(survey)?;
-    jobs.warn_of_unknown(console);
+    jobs.unknown_sentences().for_each(|text| console.warn(format_args!("{text}")));
+    if let Some(it) = survey.members.iter_mut().find(|it| it.id == master && it.is_master())
+        && let Err(why) = it.peer.jobs(master)?
+    {
+        let address = it.address();
+        return Err(doubt(format!(
+            "nothing was sent, because a job of {address} could lose keys, and it does not list its jobs: {why}"
+        )));
+    }
     jobs.refuse(survey, |job| job.concerns(master))
 }
 

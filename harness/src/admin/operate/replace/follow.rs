@@ -3,6 +3,8 @@
 use std::io;
 use std::time::{Duration, Instant};
 
+use slotproof_model::recipe::membership::Consent;
+
 use crate::admin::manager::{Console, Work, failed};
 use crate::admin::observe::{Link, Reading};
 use crate::admin::reshard::Peer;
@@ -133,11 +135,24 @@ pub(super) fn wait_for_file(console: &mut dyn Console, node: &mut Peer, limit: D
     }
 }
 
-/// Like [`wait_for_file`], for a command that only warns if the file stays incomplete.
-pub(crate) fn await_file(console: &mut dyn Console, node: &mut Peer) {
-    if let Err(why) = wait_for_file(console, node, super::ReplaceOptions::default().stall_time) {
-        console.warn(format_args!("A restart may lose the keys: {why}."));
+/// Like [`wait_for_file`], before a step after which the shard relies on that file.
+///
+/// # Errors
+/// When the file stays incomplete, unless the operator has given up the last copy.
+pub(crate) fn await_file(console: &mut dyn Console, node: &mut Peer, consent: Consent) -> io::Result<()> {
+    match wait_for_file(console, node, super::ReplaceOptions::default().stall_time) {
+        Err(why) if consent == Consent::Last => {
+            console.warn(format_args!("A restart may lose the keys: {why}."))
+        }
+        Err(why) => {
+            return Err(io::Error::new(
+                why.kind(),
+                format!("{why}\nTo go on anyway, add --discard-last-copy"),
+            ));
+        }
+        Ok(()) => {}
     }
+    Ok(())
 }
 
 /// Waits until a replica has applied all writes that its master has made so far.

@@ -54,6 +54,9 @@ pub struct Treatment {
     pub may_stop: bool,
     /// Whether keys come back that clients do not find now, and may have deleted at the owner.
     pub may_revive: bool,
+    /// Whether these keys belong to no open import, so that they move only with consent.
+    #[serde(skip)]
+    pub(crate) needs_consent: bool,
     #[serde(skip)]
     pub(crate) steps: Vec<Step>,
     #[serde(skip)]
@@ -251,7 +254,7 @@ pub(crate) fn examine(
     for (trouble, slots) in &troubles {
         if trouble.owners.is_empty() && trouble.holders.is_empty() {
             masterless::not_at_replicas(&mut survey, slots)?;
-            manager::forgotten::none_runs(&mut survey)?;
+            manager::forgotten::none_is_left_out(&mut survey, slots)?;
         }
     }
     let broken = manager::set_of(troubles.iter().flat_map(|(_, slots)| slots.iter().map(u16::from)));
@@ -270,6 +273,7 @@ pub(crate) fn examine(
             trouble: trouble::sentence(&trouble, &snapshot),
             commands: in_subshell(lines(&snapshot, access, &routes, &steps, &slots)),
             may_revive: trouble.has_misplaced_keys(),
+            needs_consent: trouble.has_misplaced_keys() && trouble.importing.is_empty(),
             states,
             evidence,
             conditions,

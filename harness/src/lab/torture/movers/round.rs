@@ -264,9 +264,10 @@ impl Round<'_> {
     fn repair(&mut self) -> io::Result<()> {
         self.settle();
         self.note(&format!("Before the repair:{}", self.cluster.views()))?;
+        let consent = if self.outcome.mover.0 == Mover::Cli { "" } else { "--accept-misplaced" };
         for args in REPAIRS {
             self.outcome.repairs += 1;
-            let end = self.start("fix", args)?.wait(END_LIMIT)?;
+            let end = self.start("fix", &format!("{args} {consent}"))?.wait(END_LIMIT)?;
             if matches!(end, Some(End::Done(_) | End::InDoubt))
                 && self.settle()
                 && nodes::is_closed(self.cluster)?
