@@ -28,10 +28,12 @@ pub(super) struct Backup {
 pub(super) struct Restore {
     #[command(flatten)]
     backup: Backup,
-    /// Restore a backup of redis-cli although a file has keys of slots that its master did not own. These
-    /// keys are left out. Copies of data files need it only if no other file can have them.
+    /// Leave out the keys that a file has of another master's slots, even if no other file has them.
     #[arg(long)]
     skip_misplaced: bool,
+    /// Restore such keys if no other file has them. A key that a client has deleted after its move comes back.
+    #[arg(long, conflicts_with = "skip_misplaced")]
+    take_misplaced: bool,
     /// Restore only these slots, such as those of a lost shard: 0-5460. The other slots go on serving.
     #[arg(long, value_name = "RANGES", value_parser = slot_ranges)]
     ranges: Option<SlotList>,
@@ -55,6 +57,7 @@ impl Restore {
     pub(super) fn run(&self, console: &mut dyn Console, access: &Access) -> io::Result<()> {
         let mut options = RestoreOptions::default();
         options.skip_misplaced = self.skip_misplaced;
+        options.take_misplaced = self.take_misplaced;
         options.slots = self.ranges.clone().map(|list| list.0);
         options.keep_existing = self.keep_existing;
         options.appendonly = self.appendonly.as_ref().map(|word| word == "yes");

@@ -176,10 +176,12 @@ fn a_dump_counts_if_the_server_had_stopped_appending() -> io::Result<()> {
     ask("SET key logged, CONFIG SET appendonly no, SET key saved, SAVE")?;
     stamp(SystemTime::now() - Duration::from_secs(3600))?;
     assert_eq!([restored(&[])?, restored(&["--appendonly", "yes"])?], ["saved", "logged"]);
-    // A copy has new time stamps. Only a new key shows which file is later then.
+    // A copy has new time stamps. Only a value that the log has never got shows which file is later then.
     stamp(SystemTime::now() + Duration::from_secs(3600))?;
-    assert_eq!([restored(&[])?, restored(&["--appendonly", "no"])?], ["logged", "saved"]);
-    ask("SET new 1, SAVE")?;
+    assert_eq!([restored(&[])?, restored(&["--appendonly", "no"])?], ["saved", "saved"]);
+    ask("SET key logged, SAVE")?;
+    assert_eq!(restored(&[])?, "logged");
+    ask("SET key saved, SET new 1, SAVE")?;
     assert_eq!(restored(&[])?, "saved");
     Ok(())
 }

@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 use super::copies::log;
 use super::{entry, formed, name};
-use crate::support::{done, key_of, refused, says, slotproof};
+use crate::support::{done, in_doubt, key_of, refused, says, slotproof};
 
 const TIME: u64 = 1_700_000_000;
 /// Slot 0 has moved from the first master to the second.
@@ -20,8 +20,12 @@ const MOVED: [&str; 2] = ["1 connected 1-8191", "2 connected 0 8192-16383"];
 /// Returns a dump that was begun this number of seconds after [`TIME`], with one key in each of
 /// these slots.
 fn dump(seconds: u64, slots: &[u16]) -> Vec<u8> {
+    dump_with(&[("ctime", &(TIME + seconds).to_string())], slots)
+}
+
+fn dump_with(fields: &[(&str, &str)], slots: &[u16]) -> Vec<u8> {
     let mut file = RdbFile::new(false, true, EncodingLimits::default());
-    file.field("ctime", (TIME + seconds).to_string().as_bytes());
+    fields.iter().for_each(|(name, value)| file.field(name, value.as_bytes()));
     for slot in slots {
         file.key(0, key_of(*slot, 0).as_bytes(), (&Stored::string(b"value")).into(), None, None);
     }
@@ -79,11 +83,21 @@ impl Backup {
         says(&out, &[&[&*format!("verified {keys} key")], texts].concat());
         Ok(out.text())
     }
+
+    /// Like [`Self::restores`], for a restore that ends with status 3 and this text.
+    fn restores_in_doubt(&self, to: &Cluster, keys: usize, text: &str) -> io::Result<()> {
+        to.nodes[0].ask("FLUSHALL")?;
+        says(
+            &in_doubt(&["restore", &entry(to), name(self.path())], text)?,
+            &[&format!("Restored {keys} key")],
+        );
+        Ok(())
+    }
 }
 
 #[test]
 #[ignore = "slow"]
-fn keys_of_slots_that_have_moved_away_are_left_out() -> io::Result<()> {
+fn keys_of_slots_that_have_moved_away_are_left_out_if_their_owner_has_them() -> io::Result<()> {
     let to = formed(&slotproof(), 1, &[])?;
     let backup = Backup::of(&[
         ("a/dump.rdb", dump(10, &[0, 1])),
@@ -97,17 +111,18 @@ fn keys_of_slots_that_have_moved_away_are_left_out() -> io::Result<()> {
     // The source was copied before it knew of the move.
     backup.put("a/nodes.conf", &conf(1, &["1 connected 0-8191", "0 connected 8192-16383"]))?;
     backup.restores(&to, &[], 3, &[])?;
-    // The key was deleted after the move, and a replica stands for the target.
+    // The target has saved before the move, or the key was deleted after it. A replica stands for the target.
     backup.put("a/nodes.conf", &conf(1, &MOVED))?;
     backup.put("b/nodes.conf", &conf(3, &MOVED))?;
     backup.put("b/dump.rdb", &dump(20, &[9000]))?;
-    backup.restores(&to, &[], 2, &["The new owner has no key in 1 former slot"])?;
-
-    backup.put("b/dump.rdb", &dump(10, &[9000]))?;
-    backup.is_refused(&[], "b/dump.rdb was saved before they arrived");
+    backup.is_refused(&[], "the only copy of 1 key in slots that another master owns, such as slot 0");
+    backup.restores(&to, &["--take-misplaced"], 3, &["takes 1 misplaced key from a/dump.rdb"])?;
     backup.restores(&to, &["--skip-misplaced"], 2, &[])?;
+    // The target has saved during the move, so it has another key of that slot.
+    backup.put("b/dump.rdb", &super::dump(&[(&key_of(0, 1), None)]))?;
+    backup.is_refused(&[], "the only copy of 1 key");
     fs::remove_dir_all(backup.path().join("b"))?;
-    backup.is_refused(&["--ranges", "0-8191"], "no other server of the backup owns that slot");
+    backup.is_refused(&["--ranges", "0-8191"], "the only copy of 1 key");
     backup.restores(&to, &["--ranges", "1-8191"], 1, &[]).map(drop)
 }
 
@@ -124,11 +139,40 @@ fn the_keys_of_an_open_slot_count_at_both_ends() -> io::Result<()> {
     backup.put("b/dump.rdb", &dump(10, &[0]))?;
     for view in [conf(2, &[source, &format!("{target} [0-<-{}]", id(1))]), conf(3, &[source, target])] {
         backup.put("b/nodes.conf", &view)?;
-        backup.restores(&to, &[], 2, &["Slot 0 was being moved", "not known to be whole"])?;
+        backup.restores_in_doubt(&to, 2, "Slot 0 was being moved")?;
     }
     backup.put("a/dump.rdb", &dump(10, &[0, 1]))?;
     backup.is_refused(&[], "Its slot was being moved");
     Ok(())
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_later_copy_of_a_shard_counts_and_copies_without_an_order_cause_a_doubt() -> io::Result<()> {
+    let (to, whole) = (formed(&slotproof(), 1, &[])?, ["1 connected 0-16383"]);
+    let at = |stream, offset, slots| dump_with(&[("repl-id", &id(stream)), ("repl-offset", offset)], slots);
+    let backup = Backup::of(&[
+        ("a/dump.rdb", at(7, "100", &[1])),
+        ("a/nodes.conf", conf(1, &whole)),
+        ("b/nodes.conf", conf(2, &whole)),
+    ])?;
+    for (stream, offset, slots, keys) in
+        [(7, "200", &[1, 9000][..], 2), (7, "50", &[1, 9000], 1), (8, "200", &[1], 1)]
+    {
+        backup.put("b/dump.rdb", &at(stream, offset, slots))?;
+        backup.restores(&to, &[], keys, &[])?;
+    }
+    backup.put("b/dump.rdb", &at(8, "200", &[1, 9000]))?;
+    backup.restores_in_doubt(&to, 1, "b/dump.rdb is left out, and may have writes")?;
+
+    let marked =
+        |requests, offset| [log(requests), format!("#AT:{:.20}:{offset}\r\n", id(7)).into()].concat();
+    ["a", "b"].iter().try_for_each(|node| fs::remove_file(backup.path().join(node).join("dump.rdb")))?;
+    backup.put("a/appendonly.aof", &marked("SET a 1", 10))?;
+    backup.put("b/appendonly.aof", &marked("SET a 1, SET b 1", 20))?;
+    backup.restores(&to, &[], 2, &["the later copy of their shard"])?;
+    backup.put("b/dump.rdb.before-sync", &dump(0, &[1]))?;
+    backup.restores_in_doubt(&to, 2, "has writes that a master had lost")
 }
 
 #[test]

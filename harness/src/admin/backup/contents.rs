@@ -12,7 +12,7 @@ use super::file::{self, Entry, Seal, Summary, Visit};
 use super::manifest::{self, Shard, at};
 use super::owners::Owners;
 use super::progress::Meter;
-use super::{RestoreOptions, folders, load, memory, plain};
+use super::{RestoreOptions, folders, load, memory, misplaced, plain};
 use crate::admin::manager::{Console, bytes, counted, failed, ranges_text, set_of};
 use crate::admin::readiness::key_name;
 
@@ -27,6 +27,16 @@ pub(super) struct Contents<'d> {
     pub(super) needs: Needs,
     /// The libraries of functions, by name.
     pub(super) libraries: BTreeMap<String, Vec<u8>>,
+    /// Why it may lack data, each as a sentence.
+    pub(super) doubts: Vec<String>,
+}
+
+/// What a reading of the files has to tell, each as a sentence without its full stop.
+#[derive(Default)]
+pub(super) struct Notes {
+    pub(super) warnings: Vec<String>,
+    /// These name data that may be left out, or a check that could not be made. They prevent success.
+    pub(super) doubts: Vec<String>,
 }
 
 /// What the keys that have not expired need of a cluster.
@@ -59,7 +69,7 @@ pub(super) fn library_name(text: &[u8]) -> String {
 /// Says what a restore leaves out of a file.
 pub(super) fn omissions(shard: &Shard, summary: &Summary) -> Vec<String> {
     let misplaced =
-        (summary.misplaced, "key", "of slots that its master did not own. A restore leaves such keys out");
+        (summary.misplaced, "key", "of slots that its master did not own. The copy of a slot's owner counts");
     let idempotent = (
         summary.idempotent_streams,
         "stream",
@@ -83,16 +93,18 @@ impl<'d> Contents<'d> {
         let (is_whole, slots) = (only.is_none(), only.unwrap_or_else(|| set_of(0..SLOTS)));
         let (directory, listed) = (manifest::directory_of(path), manifest::read(path, &slots)?);
         let is_plain = listed.is_none();
-        let (mut identity, mut warnings) = (0, Vec::new());
-        let (shards, owners) = match listed {
+        let (mut identity, mut notes) = (0, Notes::default());
+        let (mut shards, owners) = match listed {
             Some(shards) => (shards, Owners::default()),
             None => {
-                let servers = folders::find(path, options.appendonly, &mut warnings)?;
+                let servers = folders::find(console, path, options.appendonly, &mut notes)?;
                 let owners = Owners::of(&servers);
-                let load = |(server, kept)| load::shard(console, directory, server, kept, &mut warnings);
+                let load =
+                    |(server, kept)| load::shard(console, directory, server, kept, &mut notes.warnings);
                 (servers.iter().zip(owners.kept_ranges()).map(load).collect::<io::Result<_>>()?, owners)
             }
         };
+        let Notes { mut warnings, mut doubts } = notes;
         // What was left out may explain a refusal below.
         warnings.drain(..).for_each(|text| console.warn(format_args!("{text}.")));
         let mut meter = Meter::start(console, "Checking the checksums", manifest::size(&shards));
@@ -112,13 +124,16 @@ impl<'d> Contents<'d> {
         let mut meter = Meter::start(console, "Reading the keys", manifest::size(&shards));
         // The slots of which a file has keys, and those of which several have.
         let (mut used, mut shared) = (set_of([]), set_of([]));
-        let mut misplaced = Vec::new();
-        for (shard, seal) in shards.iter().zip(seals) {
+        let mut holders = Vec::new();
+        let mut count = |slots: &mut SlotSet, database, batch: &[Entry]| {
+            batch.iter().for_each(|it| _ = slots.insert(Slot::new(it.slot as u16)));
+            batch.iter().filter(|it| !it.has_expired(now_ms)).for_each(|it| needs.add(database, it));
+            batch.iter().try_for_each(|it| fits_into_memory(it, max_value, max_request))
+        };
+        for (position, (shard, seal)) in shards.iter().zip(seals).enumerate() {
             let mut own = set_of([]);
             let summary = file::read(directory, shard, &slots, &mut meter, &mut |database, batch| {
-                batch.iter().for_each(|it| _ = own.insert(Slot::new(it.slot as u16)));
-                batch.iter().filter(|it| !it.has_expired(now_ms)).for_each(|it| needs.add(database, it));
-                batch.iter().try_for_each(|it| fits_into_memory(it, max_value, max_request))
+                count(&mut own, database, batch)
             });
             let summary = summary.map_err(|e| match (e.kind(), seal) {
                 (io::ErrorKind::InvalidData, Seal::Wrong) => {
@@ -127,19 +142,18 @@ impl<'d> Contents<'d> {
                 _ => e,
             })?;
             if seal != Seal::Right && shard.crc64.is_none() && summary.further_bytes == 0 {
-                warnings
-                    .push(format!("{} has no checksum, so a changed value would go unnoticed", shard.file));
+                doubts.push(format!("{} has no checksum, so a changed value would go unnoticed", shard.file));
             }
             own.iter().filter(|slot| !used.insert(*slot)).for_each(|slot| _ = shared.insert(slot));
-            has_its_keys(shard, &summary, options.skip_misplaced || is_plain)
+            has_its_keys(shard, &summary, options.skip_misplaced || options.take_misplaced || is_plain)
                 .map_err(|why| at(&directory.join(&shard.file), why))?;
             warnings.extend(omissions(shard, &summary));
-            misplaced.push(summary.misplaced_slots);
+            holders.extend((summary.misplaced > 0 && !options.skip_misplaced).then_some(position));
             for text in summary.libraries {
                 let name = library_name(&text);
                 if *libraries.entry(name.clone()).or_insert_with(|| text.clone()) != text {
                     let file = &shard.file;
-                    warnings.push(format!(
+                    doubts.push(format!(
                         "{file} has another version of the library {name}. That of the first file is restored"
                     ));
                 }
@@ -153,22 +167,27 @@ impl<'d> Contents<'d> {
                 counted(shared.len(), "slot")
             ));
         }
+        misplaced::settle(console, directory, (&mut shards, &holders), (&slots, now_ms), options)?;
+        for shard in shards.iter().filter(|it| !it.taken.is_empty()) {
+            let foreign = set_of(slots.iter_beyond(&shard.slot_set()).map(u16::from));
+            let mut meter = Meter::start(console, "Reading the misplaced keys", shard.bytes);
+            file::read(directory, shard, &foreign, &mut meter, &mut |database, batch| {
+                count(&mut used, database, batch)
+            })?;
+            let keys = counted(shard.taken.len(), "misplaced key");
+            warnings.push(format!("The restore takes {keys} from {}, which no other file has", shard.file));
+        }
         if is_plain {
-            for (position, left_out) in misplaced.into_iter().enumerate().filter(|_| !options.skip_misplaced)
-            {
-                let emptied =
-                    left_out.into_iter().filter(|slot| slots.contains(*slot) && !used.contains(*slot));
-                warnings.extend(owners.judge_emptied(position, &Vec::from_iter(emptied))?);
-            }
             if let Some(slot) = owners.open.iter().find(|slot| slots.contains(**slot)) {
-                warnings.push(format!(
+                doubts.push(format!(
                     "Slot {slot} was being moved, so the files may lack its keys or have old ones"
                 ));
             }
             warnings.extend(completeness(&shards, &owners, &slots, &used, is_whole)?);
         }
         warnings.iter().for_each(|text| console.warn(format_args!("{text}.")));
-        Ok(Self { directory, shards, slots, identity, needs, libraries })
+        let doubts = doubts.into_iter().map(|text| text + ".").collect();
+        Ok(Self { directory, shards, slots, identity, needs, libraries, doubts })
     }
 
     /// Visits all keys, and shows that as a step with this name.
@@ -244,7 +263,7 @@ fn has_its_keys(shard: &Shard, summary: &Summary, skip_misplaced: bool) -> Resul
         }
         None if summary.misplaced > 0 && !skip_misplaced => Err(format!(
             "it has {} of slots that {} did not own. If slots have moved during the backup, it is incomplete. \
-             --skip-misplaced restores it without such keys",
+             --skip-misplaced restores it without such keys, and --take-misplaced with those that no other file has",
             counted(summary.misplaced as usize, "key"),
             shard.address
         )),

@@ -1,12 +1,12 @@
 //! Reads the RDB file of a shard, one batch of keys at a time.
 
-use std::collections::BTreeSet;
 use std::fs::File;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::io::{self, Read, Seek};
 use std::path::Path;
 
 use flate2::read::MultiGzDecoder;
-use slotproof_model::{Slot, SlotSet, key_slot};
+use slotproof_model::{SlotSet, key_slot};
 use slotproof_node::data::{EncodingLimits, StreamPart, Value, ValueRef};
 use slotproof_node::rdb::{Item, RdbReader, crc64};
 
@@ -41,7 +41,7 @@ impl Source {
         Self::of_file(File::open(path)?)
     }
 
-    fn of_shard(path: &Path, shard: &Shard) -> io::Result<Self> {
+    pub(super) fn of_shard(path: &Path, shard: &Shard) -> io::Result<Self> {
         let file = shard.loaded.as_ref().map_or_else(|| File::open(path), |it| it.dump.try_clone());
         file.and_then(Self::of_file).map_err(|e| at(path, e))
     }
@@ -151,7 +151,6 @@ pub(super) struct Summary {
     /// The number of keys in the slots of the shard, and in other slots.
     pub(super) keys: u64,
     pub(super) misplaced: u64,
-    pub(super) misplaced_slots: BTreeSet<Slot>,
     pub(super) libraries: Vec<Vec<u8>>,
     pub(super) idempotent_streams: u64,
     /// The number of bytes after its end, which a server ignores.
@@ -219,16 +218,29 @@ fn count_rest(path: &Path, mut rest: impl Read) -> io::Result<u64> {
     Err(at(path, why))
 }
 
-/// Visits the names and expiries of all keys of an RDB file, and returns the bytes that were read
-/// beyond its end. Returns `None` if the file can't be read.
+/// Returns a number that stands for a key in a database.
+pub(super) fn name_hash(database: usize, key: &[u8]) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::default().hash_one((database, key))
+}
+
+/// Like [`visit_items`], for the names and expiries of the keys.
 pub(super) fn visit_keys(file: &mut Source, visit: &mut impl FnMut(&[u8], Option<i64>)) -> Option<Vec<u8>> {
+    visit_items(file, &mut |item| {
+        if let Item::Key { key, expiry, .. } = item {
+            visit(key, *expiry);
+        }
+    })
+}
+
+/// Visits the items of an RDB file, and returns the bytes that were read beyond its end. Returns `None`
+/// if the file can't be read.
+pub(super) fn visit_items(file: &mut Source, visit: &mut dyn FnMut(&Item)) -> Option<Vec<u8>> {
     let mut reader = RdbReader::new(EncodingLimits::default(), true).with_max_value(memory::max_value());
     let mut piece = vec![0; PIECE];
     loop {
         match reader.read_item().ok()? {
-            Some(Item::Key { key, expiry, .. }) => visit(&key, expiry),
             Some(Item::End) => return Some(reader.rest().to_vec()),
-            Some(_) => {}
+            Some(item) => visit(&item),
             None => {
                 let len = file.read(&mut piece).ok().filter(|len| *len > 0)?;
                 reader.feed(&piece[..len]);
@@ -276,9 +288,10 @@ pub(super) fn read(
                 continue;
             }
             Some(Item::Slice) => continue,
-            Some(Item::Key { key, .. }) if !slots.contains(key_slot(&key)) => {
+            Some(Item::Key { db, key, .. })
+                if !slots.contains(key_slot(&key)) && !shard.taken.contains(&name_hash(db, &key)) =>
+            {
                 summary.misplaced += 1;
-                summary.misplaced_slots.insert(key_slot(&key));
             }
             Some(Item::Key { key, .. }) if !wanted.contains(key_slot(&key)) => summary.keys += 1,
             Some(Item::Key { db, key, value, expiry, .. }) => {

@@ -9,14 +9,15 @@ use std::path::{Path, PathBuf};
 use slotproof_model::migration::JobName;
 use slotproof_node::persistence::aof::Manifest;
 
+use super::contents::Notes;
 use super::file::Source;
 use super::kinds::{Kind, digits, name_of, or_gzipped};
 use super::manifest::at;
 use super::newer::{Newer, newer};
 use super::owners::Conf;
-use super::spare;
-use crate::admin::manager::counted;
+use super::{replicas, spare};
 use crate::admin::manager::limits::MAX_NODES;
+use crate::admin::manager::{Console, counted};
 use crate::input::{MAX_ENTRIES, all_files_below};
 
 /// The greatest size of a manifest or a nodes.conf.
@@ -37,15 +38,16 @@ pub(super) enum Data {
 
 /// Returns the servers whose files are at this path or below it. `appendonly` is their directive, if it is known.
 pub(super) fn find(
+    console: &mut dyn Console,
     path: &Path,
     appendonly: Option<bool>,
-    warnings: &mut Vec<String>,
+    notes: &mut Notes,
 ) -> io::Result<Vec<Server>> {
     if !path.is_dir() {
-        return Ok(vec![of_file(path, warnings)?]);
+        return Ok(vec![of_file(path, notes)?]);
     }
-    let mut files = files_in_use(path, warnings)?;
-    spare::leave_out(path, &mut files, warnings)?;
+    let mut files = files_in_use(path, notes)?;
+    spare::leave_out(path, &mut files, &mut notes.warnings)?;
     let mut servers = if appendonly == Some(false) { Vec::new() } else { logs(&files)? };
     if appendonly != Some(true) {
         servers.extend(snapshots(&files));
@@ -56,9 +58,9 @@ pub(super) fn find(
             format!("it has the files of more than {MAX_NODES} servers, which is the limit"),
         ));
     }
-    let undecided = choose_forms(&mut servers, warnings);
+    let undecided = choose_forms(&mut servers, &mut notes.warnings);
     add_confs(&mut servers, &files);
-    leave_replicas_out(&mut servers, warnings);
+    replicas::keep_newest(console, path, &mut servers, notes);
     if let Some(server) = servers.iter().find(|it| undecided.contains(&it.path)) {
         return Err(at(
             &server.path,
@@ -76,11 +78,11 @@ pub(super) fn find(
 }
 
 /// Returns the server of a file that the operator has named.
-fn of_file(path: &Path, warnings: &mut Vec<String>) -> io::Result<Server> {
+fn of_file(path: &Path, notes: &mut Notes) -> io::Result<Server> {
     if !path.is_file() {
         return Err(at(path, "it is no ordinary file"));
     }
-    let beside = files_beside(path, warnings);
+    let beside = files_beside(path, &mut notes.doubts);
     let is_log = |(file, kind): &(PathBuf, Kind)| {
         matches!(kind, Kind::Manifest | Kind::SingleLog) || name_of(file) == "appendonlydir"
     };
@@ -97,7 +99,7 @@ fn of_file(path: &Path, warnings: &mut Vec<String>) -> io::Result<Server> {
     if beside.iter().any(is_log) {
         let why =
             "the append-only files beside it may have later writes. To restore those, name the directory";
-        warnings.push(at(path, why).to_string());
+        notes.warnings.push(at(path, why).to_string());
     }
     // The dump may have been renamed, so each journal without another dump may be its own.
     let is_own = |it: &Server| name_of(&it.path) == name_of(path) || !it.path.exists();
@@ -113,13 +115,13 @@ fn of_file(path: &Path, warnings: &mut Vec<String>) -> io::Result<Server> {
     Ok(server)
 }
 
-fn files_beside(path: &Path, warnings: &mut Vec<String>) -> Vec<(PathBuf, Kind)> {
+fn files_beside(path: &Path, doubts: &mut Vec<String>) -> Vec<(PathBuf, Kind)> {
     let listed: io::Result<Vec<_>> =
         std::fs::read_dir(path.with_file_name(".")).and_then(|all| all.take(MAX_ENTRIES).collect());
     if let Err(e) = &listed {
         let why =
             format!("its folder can't be listed ({e}), so a journal with further keys would go unnoticed");
-        warnings.push(at(path, why).to_string());
+        doubts.push(at(path, why).to_string());
     }
     let files = listed.iter().flatten().map(|entry| path.with_file_name(entry.file_name()));
     // Opening a named pipe may block for ever.
@@ -127,12 +129,18 @@ fn files_beside(path: &Path, warnings: &mut Vec<String>) -> Vec<(PathBuf, Kind)>
 }
 
 /// Returns the files below a directory, without those that a server has not finished or has set aside.
-fn files_in_use(directory: &Path, warnings: &mut Vec<String>) -> io::Result<Vec<(PathBuf, Kind)>> {
+fn files_in_use(directory: &Path, notes: &mut Notes) -> io::Result<Vec<(PathBuf, Kind)>> {
     let mut files = all_files_below(directory).map_err(|e| at(directory, e))?;
     let has =
         |file: &Path, label| file.strip_prefix(directory).unwrap_or(file).to_string_lossy().contains(label);
     if let Some(kept) = files.iter().find(|file| has(file, ".kept-")) {
-        warnings.push(format!("No server loads kept files such as {}, so they are left out", kept.display()));
+        notes
+            .warnings
+            .push(format!("No server loads kept files such as {}, so they are left out", kept.display()));
+    }
+    for kept in files.extract_if(.., |file| has(file, ".before-sync")) {
+        let why = "it is left out, and has writes that a master had lost. To restore it, name it";
+        notes.doubts.push(at(&kept, why).to_string());
     }
     // macOS stores the attributes of a file under `._NAME`.
     let is_no_data = |name: String| name.starts_with("temp-") || name.starts_with("._");
@@ -214,7 +222,7 @@ fn choose_forms(servers: &mut Vec<Server>, warnings: &mut Vec<String>) -> BTreeS
                 ("the dump beside it was saved after the last write of these append-only files", "yes")
             }
             Newer::DumpByKeys => (
-                "the dump beside it has each key of these append-only files, and keys that they never name",
+                "the dump beside it has each key of these append-only files, and values that they never got",
                 "yes",
             ),
             Newer::Undecided => continue,
@@ -257,21 +265,6 @@ fn partners<'f>(servers: &[&Server], files: &[&'f Path]) -> Vec<Option<&'f Path>
     let (found, mut claims) = (Vec::from_iter(servers.iter().map(partner)), BTreeMap::new());
     found.iter().flatten().for_each(|file| *claims.entry(*file).or_insert(0) += 1);
     found.into_iter().map(|file| file.filter(|file| claims[file] == 1)).collect()
-}
-
-/// Removes each replica whose master is there too. After a start it would copy that master.
-fn leave_replicas_out(servers: &mut Vec<Server>, warnings: &mut Vec<String>) {
-    let confs = servers.iter().filter_map(|it| it.conf.as_ref());
-    let masters = BTreeSet::from_iter(confs.filter(|it| it.master.is_none()).map(|it| it.id));
-    let has_master =
-        |it: &mut Server| it.conf.as_ref().and_then(|it| it.master).is_some_and(|id| masters.contains(&id));
-    if let replicas @ [first, ..] = &Vec::from_iter(servers.extract_if(.., has_master))[..] {
-        warnings.push(format!(
-            "The files of {} are left out for those of the masters, such as {}",
-            counted(replicas.len(), "replica"),
-            first.path.display()
-        ));
-    }
 }
 
 impl Server {
@@ -319,12 +312,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_folder_that_cannot_be_listed_gets_a_warning() -> io::Result<()> {
+    fn a_folder_that_cannot_be_listed_causes_a_doubt() -> io::Result<()> {
         let folder = tempfile::TempDir::new()?;
         for (dump, count) in [("dump.rdb", 0), ("absent/dump.rdb", 1)] {
-            let mut warnings = Vec::new();
-            files_beside(&folder.path().join(dump), &mut warnings);
-            assert_eq!(warnings.len(), count, "{warnings:?}");
+            let mut doubts = Vec::new();
+            files_beside(&folder.path().join(dump), &mut doubts);
+            assert_eq!(doubts.len(), count, "{doubts:?}");
         }
         Ok(())
     }

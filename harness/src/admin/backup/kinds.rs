@@ -83,7 +83,7 @@ fn begins_like_log(head: &[u8]) -> bool {
         && matches!(lines.nth(1), Some(b"SELECT\r" | b"FUNCTION\r" | b"MULTI\r"))
 }
 
-fn head(path: &Path) -> Vec<u8> {
+pub(super) fn head(path: &Path) -> Vec<u8> {
     let mut head = Vec::new();
     // Whoever reads the whole file reports its errors.
     let _ = Source::open(path).and_then(|file| file.take(HEAD_BYTES).read_to_end(&mut head));
@@ -91,11 +91,16 @@ fn head(path: &Path) -> Vec<u8> {
 }
 
 fn field(head: &[u8], wanted: &str) -> Option<i64> {
+    text_field(head, wanted)?.parse().ok()
+}
+
+/// Returns a field that an RDB file has about itself. `head` has the first bytes of the file.
+pub(super) fn text_field(head: &[u8], wanted: &str) -> Option<String> {
     let mut reader = RdbReader::new(EncodingLimits::default(), false);
     reader.feed(head);
     while let Ok(Some(Item::Field { name, value })) = reader.read_item() {
         if name == wanted.as_bytes() {
-            return String::from_utf8(value).ok()?.parse().ok();
+            return String::from_utf8(value).ok();
         }
     }
     None

@@ -1,5 +1,6 @@
 //! Turns the files of a server into one dump. Unless they are that already, the node's loader reads them.
 
+use std::collections::HashSet;
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -42,6 +43,7 @@ pub(super) fn shard(
         crc64: None,
         keys: None,
         loaded,
+        taken: HashSet::new(),
     })
 }
 
@@ -83,6 +85,12 @@ pub(super) fn dump_of_log(parts: &[PathBuf], has_base: bool) -> Option<File> {
     let (mut inputs, mut dump) = (Inputs::default(), tempfile::tempfile().ok()?);
     let files = inputs.add_log(parts, has_base).ok()?;
     write_dump(&files, &[], memory::max_loaded(), &mut dump, &mut |_| ()).ok().map(|_| dump)
+}
+
+/// Returns a dump of all data of a server.
+pub(super) fn dump_of(console: &mut dyn Console, directory: &Path, server: &Server) -> io::Result<File> {
+    let loaded = shard(console, directory, server, Vec::new(), &mut Vec::new())?.loaded;
+    loaded.map_or_else(|| File::open(&server.path), |it| Ok(it.dump))
 }
 
 /// The files that the loader gets.

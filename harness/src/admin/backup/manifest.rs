@@ -1,6 +1,7 @@
 //! The list of a backup's files: `backup.json` of this tool, or `nodes.json` of `redis-cli --cluster backup`.
 
 use std::collections::BTreeMap;
+use std::collections::HashSet;
 use std::fmt;
 use std::fs::File;
 use std::io;
@@ -48,6 +49,9 @@ pub(super) struct Shard {
     /// What is read in place of the file.
     #[serde(skip)]
     pub(super) loaded: Option<Loaded>,
+    /// The keys of other slots that count too, by [`name_hash`](super::file::name_hash).
+    #[serde(skip)]
+    pub(super) taken: HashSet<u64>,
 }
 
 /// What the node's loader has made of a server's files.
@@ -184,7 +188,17 @@ fn read_of_cli(directory: &Path, path: &Path) -> io::Result<Vec<Shard>> {
         };
         let slots = node.slots.iter().map(range).collect::<io::Result<_>>()?;
         let bytes = directory.join(&file).metadata().map_err(|e| at(&directory.join(&file), e))?.len();
-        Ok(Shard { file, node: node.name, address, slots, bytes, crc64: None, keys: None, loaded: None })
+        Ok(Shard {
+            file,
+            node: node.name,
+            address,
+            slots,
+            bytes,
+            crc64: None,
+            keys: None,
+            loaded: None,
+            taken: HashSet::new(),
+        })
     };
     parse::<Vec<CliNode>>(path)?.into_iter().filter(|node| node.replicate.is_none()).map(shard).collect()
 }

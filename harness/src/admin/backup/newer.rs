@@ -2,18 +2,22 @@
 //!
 //! A directory does not say whether `appendonly` was on, and a copy often has new time stamps.
 
-use std::collections::HashSet;
+use std::collections::hash_map::Entry;
+use std::collections::{HashMap, HashSet};
 use std::hash::{BuildHasher, RandomState};
 use std::io::Read;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use slotproof_node::data::{Value, ValueRef};
 use slotproof_node::persistence::aof::AofReader;
+use slotproof_node::rdb::Item;
 
-use super::file::{PIECE, Source, visit_keys};
+use super::file::{PIECE, Source, visit_items, visit_keys};
 use super::kinds::created_unix;
 use super::{load, memory};
+use crate::admin::operate::Reading;
 
 /// The greatest number of a dump's keys that are looked for.
 const MAX_KEYS: usize = 1_000_000;
@@ -27,7 +31,7 @@ pub(super) enum Newer {
     Log,
     /// The dump, which was saved after their last change.
     DumpByTime,
-    /// The dump, which has all of their keys and further ones.
+    /// The dump, which has all of their keys, and a value that they never got.
     DumpByKeys,
     /// Each seems to have writes that the other lacks.
     Undecided,
@@ -52,7 +56,7 @@ pub(super) fn newer(dump: &Path, parts: &[PathBuf], has_base: bool) -> Newer {
     let seems_later = stamp.saturating_add(ROUNDING) < last && last <= now + ROUNDING;
     // A slow copy can look like that too, but it gives no part a time stamp before the save.
     let is_later = seems_later && has_true_times && first < saved;
-    if is_later || has_unlogged_key(dump, saved, parts) != Some(true) {
+    if is_later || has_unlogged_value(dump, saved, parts) != Some(true) {
         Newer::Log
     } else if !seems_later && has_all_keys(dump, parts, has_base, saved) == Some(true) {
         Newer::DumpByKeys
@@ -74,21 +78,35 @@ fn has_all_keys(dump: &Path, parts: &[PathBuf], has_base: bool, saved: i64) -> O
     Some(keys.is_empty())
 }
 
-/// Whether the dump follows the base, and has a key that neither the base nor a later write names.
-fn has_unlogged_key(dump: &Path, saved: i64, parts: &[PathBuf]) -> Option<bool> {
+/// Whether the dump follows the base, and has a value that neither the base nor a later write explains.
+fn has_unlogged_value(dump: &Path, saved: i64, parts: &[PathBuf]) -> Option<bool> {
     let (base, later) = parts.split_first()?;
     let rewritten = created_unix(base).filter(|at| *at <= saved)?;
-    let (mut keys, hasher) = (HashSet::new(), RandomState::new());
-    visit_keys(&mut Source::open(dump).ok()?, &mut |key, _| {
-        if keys.len() < MAX_KEYS {
-            keys.insert(hasher.hash_one(key));
+    let (mut values, hasher) = (HashMap::new(), RandomState::new());
+    // Expiries are left out, because the requests that set them explain the key anyway.
+    let hash = |value: ValueRef<'_>| Reading::lasting_facts(value, None, i64::MIN).fold(0, u64::wrapping_add);
+    visit_items(&mut Source::open(dump).ok()?, &mut |item| {
+        if let Item::Key { db, key, value, .. } = item
+            && values.len() < MAX_KEYS
+        {
+            // The database of a request is not followed, so only values of the first one are compared.
+            let value = Some(hash(value.into())).filter(|_| *db == 0);
+            values.entry(hasher.hash_one(&key[..])).and_modify(|it| *it = None).or_insert(value);
         }
     })?;
-    let mut strike = |word: &[u8]| _ = keys.remove(&hasher.hash_one(word));
+    let mut strike = |key: &[u8], written: Option<ValueRef<'_>>| {
+        if let Entry::Occupied(own) = values.entry(hasher.hash_one(key))
+            && own.get().zip(written).is_none_or(|(own, written)| own == hash(written))
+        {
+            own.remove();
+        }
+    };
     let (mut file, mut has_keys) = (Source::open(base).ok()?, false);
-    let rest = visit_keys(&mut file, &mut |key, _| {
-        has_keys = true;
-        strike(key);
+    let rest = visit_items(&mut file, &mut |item| {
+        if let Item::Key { key, value, .. } = item {
+            has_keys = true;
+            strike(key, Some(value.into()));
+        }
     })?;
     // Within one second the base may be the later one, unless it is that of a new server.
     if rewritten == saved && (has_keys || !base.to_string_lossy().contains(".1.base.")) {
@@ -96,11 +114,12 @@ fn has_unlogged_key(dump: &Path, saved: i64, parts: &[PathBuf]) -> Option<bool> 
     }
     visit_words(&mut rest.chain(file), &mut strike)?;
     later.iter().try_for_each(|part| visit_words(&mut Source::open(part).ok()?, &mut strike))?;
-    Some(!keys.is_empty())
+    Some(!values.is_empty())
 }
 
-/// Visits the words of all requests. Returns `None` if they may have written other keys, as a script can.
-fn visit_words(file: &mut dyn Read, visit: &mut dyn FnMut(&[u8])) -> Option<()> {
+/// Visits the key of each SET with its value, and each word of the other requests. Returns `None` if they may
+/// have written other keys, as a script can.
+fn visit_words(file: &mut dyn Read, visit: &mut dyn FnMut(&[u8], Option<ValueRef<'_>>)) -> Option<()> {
     let most = memory::max_value() as u64;
     let (mut reader, mut piece, mut fed) = (AofReader::new(0, most.try_into().ok()?), vec![0; PIECE], 0);
     while let len @ 1.. = file.read(&mut piece).ok()? {
@@ -108,10 +127,13 @@ fn visit_words(file: &mut dyn Read, visit: &mut dyn FnMut(&[u8])) -> Option<()> 
         fed += len as u64;
         while reader.read().ok()? {
             let request = reader.request();
-            if request.is(0, "eval") || request.is(0, "evalsha") {
+            if ["eval", "evalsha", "swapdb"].iter().any(|name| request.is(0, name)) {
                 return None;
             }
-            request.iter().for_each(&mut *visit);
+            match request.iter().nth(1).zip(request.iter().nth(2)).filter(|_| request.is(0, "set")) {
+                Some((key, text)) => visit(key, Some((&Value::string(text)).into())),
+                None => request.iter().for_each(|word| visit(word, None)),
+            }
         }
         if fed - reader.offset() > most {
             return None;

@@ -5,14 +5,10 @@
 //! the keys of slots that have moved away, and a server deletes them when it starts.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
-use std::path::PathBuf;
 
 use slotproof_model::{Epoch, NodeId, SLOTS, SavedNode, Slot, SlotSet, nodes_conf};
 
-use super::folders::{Data, Server};
-use super::kinds::created_unix;
-use super::manifest::at;
+use super::folders::Server;
 use crate::admin::manager::{counted, ranges_text, set_of};
 
 /// A nodes.conf.
@@ -50,13 +46,10 @@ pub(super) struct Owners {
 
 /// The slots of one server.
 struct Share {
-    path: PathBuf,
     /// The slots that its shard owns, if it has a nodes.conf.
     owned: Option<SlotSet>,
     /// The slots whose keys count.
     kept: SlotSet,
-    /// When its dump was begun, if it has no later writes in other files.
-    saved_unix: Option<i64>,
 }
 
 /// Slots that a nodes.conf gives to one master, and that none of the servers owns.
@@ -105,15 +98,7 @@ impl Line {
 
 impl Owners {
     pub(super) fn of(servers: &[Server]) -> Self {
-        let share = |server: &Server| Share {
-            path: server.path.clone(),
-            owned: None,
-            kept: set_of(0..SLOTS),
-            saved_unix: match &server.data {
-                Data::Snapshot { journals } if journals.is_empty() => created_unix(&server.path),
-                _ => None,
-            },
-        };
+        let share = |_| Share { owned: None, kept: set_of(0..SLOTS) };
         let mut owners = Self { shares: servers.iter().map(share).collect(), ..Self::default() };
         let has_unknown = servers.iter().any(|server| server.conf.is_none());
         for cluster in clusters(servers) {
@@ -194,40 +179,6 @@ impl Owners {
             others => format!(", or those of {}", counted(others, "other master")),
         };
         Some(format!("no file has the slots {} that nodes.conf gives to {master}{more}", ranges_text(&slots)))
-    }
-
-    /// Judges the slots of which the server at this position has keys that are left out, while no
-    /// other file has any. Returns a warning if the owner may have deleted these keys.
-    ///
-    /// # Errors
-    /// If the files of the owner cannot have got the keys, so that the only copy would be left out.
-    pub(super) fn judge_emptied(&self, position: usize, slots: &[Slot]) -> io::Result<Option<String>> {
-        let Some(share) = self.shares.get(position).filter(|_| !slots.is_empty()) else { return Ok(None) };
-        for slot in slots {
-            let why = match self.owner(*slot) {
-                None => "no other server of the backup owns that slot. Add the files of its owner".into(),
-                Some(owner)
-                    if owner.saved_unix.zip(share.saved_unix).is_some_and(|(its, own)| its <= own) =>
-                {
-                    format!("{} was saved before they arrived. Add a later dump", owner.path.display())
-                }
-                Some(_) => continue,
-            };
-            return Err(at(
-                &share.path,
-                format!(
-                    "it has keys of slot {slot}, which has moved to another master, but {why}. To restore these \
-                     keys, move the nodes.conf beside this file away. --skip-misplaced leaves them out"
-                ),
-            ));
-        }
-        Ok(Some(format!(
-            "The new owner has no key in {} of {}, such as {}. If it has not saved since the move, the only copy of \
-             these keys is left out. To restore it, move the nodes.conf beside that file away",
-            counted(slots.len(), "former slot"),
-            share.path.display(),
-            slots[0]
-        )))
     }
 
     fn owner(&self, slot: Slot) -> Option<&Share> {

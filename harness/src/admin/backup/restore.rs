@@ -28,10 +28,10 @@ const STALL_TIME: Duration = Duration::from_secs(300);
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct RestoreOptions {
-    /// Whether a backup of `redis-cli` is restored although a file has keys of slots that its master did
-    /// not own. These keys are left out. Copies of data files need it only if no other file can
-    /// have them.
+    /// Whether the keys that a file has of another master's slots are left out, even if no other file has them.
     pub skip_misplaced: bool,
+    /// Whether such keys are restored if no other file has them. Clients may have deleted them.
+    pub take_misplaced: bool,
     /// The slots to restore, such as those of a lost shard. Other slots may have keys and clients.
     pub slots: Option<Vec<u16>>,
     /// Whether the restored slots may have keys and clients too. Their keys stay as they are, and a key
@@ -48,7 +48,8 @@ pub struct RestoreOptions {
 ///
 /// # Errors
 /// Before any change: when a file is missing or damaged, or the cluster has other keys or cannot hold
-/// these. Later: when a node fails, or does not have the keys in the end.
+/// these. Later: when a node fails, or does not have the keys in the end. Also with a
+/// [`doubt`](crate::admin::manager::doubt) if the files may have further data, or a check could not be made.
 pub fn restore(
     console: &mut dyn Console,
     entry: &str,
@@ -87,8 +88,12 @@ pub fn restore(
         let found =
             fill(console, &survey, &contents, &mut target, options.keep_existing).map_err(unfinished)?;
         layout.is_unchanged(&survey).map_err(unfinished)?;
+        run.doubts.extend(contents.doubts.iter().cloned());
         for absent in &survey.absent {
-            console.warn(format_args!("A node has not got the keys: {}.", absent.why));
+            let mut masters = survey.members.iter().filter_map(|it| it.seen(&absent.id)?.master);
+            if masters.any(|id| target.masters.iter().any(|master| master.id == id)) {
+                run.doubts.push(format!("A replica has not got the keys: {}.", absent.why));
+            }
         }
         if found.expired > 0 {
             console.say(format_args!("Expired since the backup: {}.", counted(found.expired, "key")));
@@ -101,6 +106,9 @@ pub fn restore(
             }
         }
         let (keys, masters) = (counted(found.equal, "key"), counted(target.masters.len(), "master"));
+        if !run.doubts.is_empty() {
+            console.say(format_args!("Restored {keys} at {masters}."));
+        }
         Ok(format!("Restored and verified {keys} at {masters}."))
     })
 }

@@ -1,6 +1,6 @@
 //! `backup`: takes a dump of each master, as a replica would, and then writes the manifest.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
@@ -19,6 +19,7 @@ use super::progress::{Meter, PERIOD};
 use crate::admin::manager::replicas::{RESCUE, survivors};
 use crate::admin::manager::{Console, Member, Survey, Work, counted, doubt, failed};
 use crate::admin::observe::Reading;
+use crate::admin::operate::fingerprint::announce_version;
 use crate::admin::reshard::{Access, Peer};
 
 /// The number of masters that send their dumps at the same time.
@@ -137,7 +138,17 @@ fn save(
         let (file, node, address) = (file_name(position), master.id.to_string(), master.address());
         let slots = master.slots.ranges().map(|(first, last)| (first.into(), last.into())).collect();
         let bytes = directory.join(&file).metadata()?.len();
-        Ok(Shard { file, node, address, slots, bytes, crc64: None, keys: None, loaded: None })
+        Ok(Shard {
+            file,
+            node,
+            address,
+            slots,
+            bytes,
+            crc64: None,
+            keys: None,
+            loaded: None,
+            taken: HashSet::new(),
+        })
     };
     let mut shards = masters.iter().enumerate().map(shard).collect::<io::Result<Vec<_>>>()?;
     let unreadable = read_back(console, directory, &mut shards)?;
@@ -216,10 +227,7 @@ fn receive_all(
 }
 
 fn ask_as_replica(peer: &mut Peer) -> io::Result<()> {
-    // To a replica of an unknown version Valkey sends a format that has no expiring fields.
-    if let Some(version) = Reading::of_info(peer)?.field("valkey_version") {
-        peer.call(&["REPLCONF", "version", version])?;
-    }
+    announce_version(peer)?;
     peer.command(&["REPLCONF", "capa", "eof", "rdb-only", "1"])
 }
 
