@@ -290,8 +290,19 @@ fn a_check_that_is_refused_denies_success() -> io::Result<()> {
     cluster.wait("the master serves", |_| Ok(master.ask("SET key 1").is_ok()))?;
     master.ask("ACL SETUSER default -dbsize")?;
     crate::support::in_doubt(&["fix", &entry, "--yes"], "refused-request")?;
-    master.ask("ACL SETUSER default +dbsize -info")?;
+    master.ask("ACL SETUSER default +dbsize resetchannels")?;
+    crate::support::in_doubt(&["fix", &entry, "--yes"], "be made.\nIt is not known whether another run")?;
+    master.ask("ACL SETUSER default allchannels -info")?;
     crate::support::in_doubt(&["add-node", &new, &entry], "grant +info").map(drop)
+}
+
+#[test]
+#[ignore = "slow"]
+fn users_that_cannot_be_compared_deny_success() -> io::Result<()> {
+    let (cluster, [_, entry, _, replica]) = with_replica(&slotproof())?;
+    cluster.live().try_for_each(|node| node.ask("ACL SETUSER default -acl|list").map(drop))?;
+    crate::support::in_doubt(&["fix", &entry, "--yes"], "+acl|list")?;
+    crate::support::in_doubt(&["failover", &replica], "+acl|list").map(drop)
 }
 
 #[test]

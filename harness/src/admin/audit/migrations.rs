@@ -23,6 +23,9 @@ pub struct Audit {
     pub migrations: Vec<Migration>,
     /// What could not be checked because a job is under way or a node does not show it, one sentence each.
     pub not_checked: Vec<String>,
+    /// Those of these sentences whose cause is a refused request.
+    #[serde(skip)]
+    pub(crate) unanswered: Vec<String>,
     /// What saved views cannot tell, such as the number of keys. It is empty for a live cluster.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub cannot_tell: Vec<String>,

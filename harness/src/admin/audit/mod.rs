@@ -107,7 +107,8 @@ fn look(entry: &str, access: &Access) -> io::Result<(Audit, bool)> {
         findings.add(Kind::UnreachableNode, Detail::at(&[&absent.address], text));
     }
     let mut not_checked: Vec<String> = facts.values().filter_map(|facts| facts.not_checked.clone()).collect();
-    not_checked.extend(ready::examine(&survey, &mut findings));
+    let unanswered = ready::examine(&survey, &mut findings);
+    not_checked.extend_from_slice(&unanswered);
     for (id, told) in &facts {
         for follower in followers::find(&survey, *id, &told.reading) {
             match follower.is_node {
@@ -124,5 +125,5 @@ fn look(entry: &str, access: &Access) -> io::Result<(Audit, bool)> {
         findings.add(Further::LastCopy, Detail::at(&[&survey.called(&survivor.replica)], survivor.text));
     }
     let report = Report::new(&survey, &facts, findings);
-    Ok((Audit { report, migrations, not_checked, cannot_tell: Vec::new() }, is_urgent))
+    Ok((Audit { report, migrations, not_checked, unanswered, cannot_tell: Vec::new() }, is_urgent))
 }

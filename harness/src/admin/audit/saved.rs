@@ -50,7 +50,7 @@ pub fn audit_saved(saved: &SavedViews) -> io::Result<Audit> {
     cannot_tell
         .push("settings, versions and their known bugs, and whether clients reach the addresses".into());
     let report = Report::new(&survey, &facts, findings);
-    Ok(Audit { report, migrations: Vec::new(), not_checked: Vec::new(), cannot_tell })
+    Ok(Audit { report, migrations: Vec::new(), not_checked: Vec::new(), unanswered: Vec::new(), cannot_tell })
 }
 
 /// Says why a node with this view refuses its clients. A view `is_of_check` has no flags, and a master

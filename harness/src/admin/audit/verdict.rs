@@ -3,6 +3,7 @@
 use std::io;
 use std::time::{Duration, Instant};
 
+use super::Audit;
 use super::kind::{About, Further, Kind, Level};
 use super::remedy::Action;
 use super::report::Finding;
@@ -40,14 +41,9 @@ impl Demand {
     }
 }
 
-/// Returns the problems and risks of a cluster. Problems that pass by themselves get a few seconds,
+/// Returns an audit with the problems and risks of a cluster. Problems that pass by themselves get a few seconds,
 /// or `patience` if they miss the demand.
-pub(crate) fn lasting(
-    entry: &str,
-    access: &Access,
-    demand: Demand,
-    patience: Duration,
-) -> io::Result<Vec<Finding>> {
+pub(crate) fn lasting(entry: &str, access: &Access, demand: Demand, patience: Duration) -> io::Result<Audit> {
     let steady = [
         Kind::UnreachableNode.into(),
         Kind::RefusedRequest.into(),
@@ -58,13 +54,13 @@ pub(crate) fn lasting(
     ];
     let started = Instant::now();
     loop {
-        let (audit, is_urgent) = super::look(entry, access)?;
-        let mut findings = audit.report.findings;
+        let (mut audit, is_urgent) = super::look(entry, access)?;
+        let findings = &mut audit.report.findings;
         findings.retain(|it| it.severity() > Severity::Notice);
         let passing = findings.iter().filter(|it| it.level == Level::Fault && !is_among(it, &steady));
         let limit = passing.map(|it| if demand.is_missed_by(it) { patience } else { AGREEMENT }).max();
         if is_urgent || limit.is_none_or(|limit| started.elapsed() >= limit) {
-            return Ok(findings);
+            return Ok(audit);
         }
         std::thread::park_timeout(PAUSE);
     }

@@ -83,7 +83,7 @@ fn add(console: &mut dyn Console, run: &mut Run, wanted: &Add, access: &Access) 
         outlast_bans(&survey, new.id)?;
     }
     readiness::Needs::of_steps(&steps).require(&mut survey)?;
-    readiness::after_steps(&mut survey, &steps)?.enforce(console)?;
+    run.unchecked.extend(readiness::after_steps(&mut survey, &steps)?.enforce(console)?);
     super::views::warn_of_setting(console, &mut survey, new.id)?;
     run.require(Goal::Joined(new.id));
     run.intent.goals.extend(master.map(|master| Goal::Follows(new.id, master)));

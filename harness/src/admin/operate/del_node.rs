@@ -90,7 +90,7 @@ pub(super) fn remove(
     }
     jobs::none_at(console, survey, id)?;
     readiness::Needs::of_steps(&steps).require(survey)?;
-    readiness::after_steps(survey, &steps)?.enforce(console)?;
+    run.unchecked.extend(readiness::after_steps(survey, &steps)?.enforce(console)?);
     if survey.members.len() + survey.absent.len() == 1 {
         console.warn(format_args!(
             "{address} knows no other node. If a cluster still lists it, run this command with a node of that cluster."

@@ -64,7 +64,7 @@ pub fn failover_with(
         if !is_rescue {
             survey = survey.again()?;
         }
-        readiness::after_steps(&mut survey, &[way.step(replica.id)])?.enforce(console)?;
+        run.unchecked.extend(readiness::after_steps(&mut survey, &[way.step(replica.id)])?.enforce(console)?);
         promote(console, run, survey, way, options.consent())?;
         Ok(format!("{entry} is a master now."))
     })
@@ -88,7 +88,7 @@ pub(super) fn promote(
         }
         let master = survey.member(&id).and_then(|m| m.master);
         match (master, way) {
-            (Some(master), Way::Agreed) => prepare(console, &mut survey, id, master, consent)?,
+            (Some(master), Way::Agreed) => prepare(console, run, &mut survey, id, master, consent)?,
             (Some(_), Way::Force | Way::Takeover) => warn(console, &mut survey, id, way)?,
             (None, Way::Takeover) if consent != Consent::Last && views::has_views(&mut survey) => {
                 copies::none_with_more_keys(&survey, id)?;
@@ -127,6 +127,7 @@ pub(super) fn promote(
 /// Waits until an agreed failover loses nothing. Fails if waiting does not help.
 fn prepare(
     console: &mut dyn Console,
+    run: &mut Run,
     survey: &mut Survey,
     replica: NodeId,
     master: NodeId,
@@ -154,8 +155,9 @@ fn prepare(
         if is_role_known(survey, replica) { Ok(true) } else { go_on(console).map(|()| false) }
     })?;
     if let Some(absent) = survey.absent.iter().find(|it| it.id == master) {
-        console
-            .warn(format_args!("Only other nodes can tell whether slots of the master move: {}", absent.why));
+        let text = format!("Only other nodes can tell whether slots of the master move: {}", absent.why);
+        console.warn(format_args!("{text}"));
+        run.unchecked.insert(text);
     }
     // A failover during a job can lose keys (H01, H02), and its pause can crash a Valkey target.
     jobs::none_at(console, survey, master)?;

@@ -26,7 +26,8 @@ const MAX_BREAKS: usize = 10;
 /// that reports its success.
 ///
 /// # Errors
-/// When `work` fails or a goal is missed. Also with a [`doubt`] if writes may be missing.
+/// When `work` fails or a goal is missed. Also with a [`doubt`] if writes may be missing, or a
+/// check could not be made.
 pub(crate) fn change(
     console: &mut dyn Console,
     work: impl FnOnce(&mut dyn Console, &mut Run) -> io::Result<String>,
@@ -54,15 +55,18 @@ pub(crate) fn change(
             &format!("\nThe same holds for {}.", counted(outcome.breaks.len() - MAX_BREAKS, "other master"));
     }
     if let Some(master) = outcome.unwatched.first().filter(|_| ended.is_ok()) {
-        run.doubts.push(format!("A restart of {} would not be noticed: grant +info.", run.called(master)));
+        run.unchecked
+            .insert(format!("A restart of {} would not be noticed: grant +info.", run.called(master)));
     }
     losses.extend(run.doubts.iter().map(|it| format!("\n{it}")));
+    let flaw = if losses.is_empty() { "a check could not be made" } else { "data may be missing" };
+    losses.extend(run.unchecked.iter().filter(|_| ended.is_ok()).map(|it| format!("\n{it}")));
     match (ended, outcome.missed.first()) {
-        (Ok(success), _) if outcome.is_done() && run.doubts.is_empty() => {
+        (Ok(success), _) if outcome.is_done() && losses.is_empty() => {
             console.ok(format_args!("{success}"));
             Ok(())
         }
-        (Ok(_), None) => Err(doubt(format!("the change is complete, but data may be missing.{losses}"))),
+        (Ok(_), None) => Err(doubt(format!("the change is complete, but {flaw}.{losses}"))),
         (Ok(_), Some(goal)) => Err(failed(format!(
             "all steps were sent, but {}. See slotproof audit.{losses}",
             run.missed(goal)

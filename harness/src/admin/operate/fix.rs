@@ -135,7 +135,7 @@ pub fn fix_with(
                 jobs.refuse(&survey, |_| true)
                     .map_err(|e| failed(format!("no role was changed, because {e}")))?;
             }
-            run.doubts.extend(jobs.unknown_sentences());
+            run.unchecked.extend(jobs.unknown_sentences());
             return Ok("No slot needs a repair. The jobs that are under way go on.".into());
         }
         run.require(Goal::InOrder);

@@ -81,7 +81,9 @@ impl<'a> Healing<'a> {
         };
         let entry = Member::at(&self.entry, self.access)?;
         let patience = recovery_time(&mut Survey::of_members(&self.entry, self.access, vec![entry]));
-        let findings = verdict::lasting(&self.entry, self.access, demand, patience.min(JOINING))?;
+        let audit = verdict::lasting(&self.entry, self.access, demand, patience.min(JOINING))?;
+        run.unchecked.extend(audit.unanswered.iter().map(|text| format!("Not checked: {text}.")));
+        let findings = audit.report.findings;
         findings.iter().for_each(|it| console.event(&it.brief()));
         run.is_audited = true;
         run.doubts.extend(verdict::doubts(&findings));
@@ -198,7 +200,7 @@ impl<'a> Healing<'a> {
                     survey.members.push(Member::at(&roster.called(node), self.access)?);
                 }
                 let steps = join(*node, host, Some(*master));
-                readiness::after_steps(&mut survey, &steps)?.enforce(console)?;
+                run.unchecked.extend(readiness::after_steps(&mut survey, &steps)?.enforce(console)?);
                 copying.push([*node, *master]);
                 add_node::send(console, &mut survey, &steps, true)
             }
@@ -214,7 +216,7 @@ impl<'a> Healing<'a> {
                             self.promote(console, run, &roster.called(id), Way::Agreed)?
                         }
                         _ => {
-                            self.move_replicas(console, steps)?;
+                            self.move_replicas(console, run, steps)?;
                             copying.extend(steps.iter().map(|step| step.nodes()));
                         }
                     }
@@ -249,7 +251,7 @@ impl<'a> Healing<'a> {
     fn promote(&self, console: &mut dyn Console, run: &mut Run, replica: &str, way: Way) -> io::Result<()> {
         let mut survey = Survey::take(replica, self.access)?;
         let role = survey.members.first().map(Member::role).ok_or_else(|| failed("no node answers"))?;
-        readiness::after_steps(&mut survey, &[way.step(role.id)])?.enforce(console)?;
+        run.unchecked.extend(readiness::after_steps(&mut survey, &[way.step(role.id)])?.enforce(console)?);
         // This run may have promoted the present master too.
         run.intent.goals.retain(|goal| role.master.is_none_or(|master| *goal != Goal::Leads(master)));
         failover::promote(console, run, survey, way, Consent::Spare)?;
@@ -261,7 +263,7 @@ impl<'a> Healing<'a> {
         wait_for_agreement(&self.entry, self.access).map(drop)
     }
 
-    fn move_replicas(&self, console: &mut dyn Console, steps: &[Step]) -> io::Result<()> {
+    fn move_replicas(&self, console: &mut dyn Console, run: &mut Run, steps: &[Step]) -> io::Result<()> {
         let mut survey = self.survey()?;
         let nodes = Vec::from_iter(steps.iter().flat_map(|step| step.nodes()));
         copies::none_ahead(&survey, &survey.sight(&nodes), |_| true)?;
@@ -273,7 +275,7 @@ impl<'a> Healing<'a> {
                 return Err(failed(format!("no replica is moved, because it would get no data: {why}")));
             }
         }
-        readiness::after_steps(&mut survey, steps)?.enforce(console)?;
+        run.unchecked.extend(readiness::after_steps(&mut survey, steps)?.enforce(console)?);
         steps.iter().try_for_each(|step| destroy::send(&mut survey, *step, Consent::Spare))
     }
 

@@ -18,8 +18,10 @@ use crate::admin::reshard::{Access, Lookout};
 /// One run of a command. [`change`](super::change) makes it, and judges it in the end.
 #[derive(Default)]
 pub(crate) struct Run {
-    /// A sentence for each loss, and for each check that could not be made. Any of them prevents success.
+    /// A sentence for each possible loss. Any of them prevents success.
     pub(crate) doubts: Vec<String>,
+    /// A sentence for each check that could not be made. These prevent success too.
+    pub(super) unchecked: BTreeSet<String>,
     /// The replicas that are known to lose nothing when they find their masters again.
     pub(super) spared: BTreeSet<NodeId>,
     pub(super) access: Access,
@@ -65,7 +67,7 @@ impl Run {
         }
         let mut claimed = claimed.clone();
         claimed.retain(|id, _| seen.contains_key(id) || !new.contains_key(id));
-        let has_waited = self.claim.extend(console, &claimed, &self.access)?;
+        let has_waited = self.claim.extend(console, &claimed, &self.access, &mut self.unchecked)?;
         self.before.extend(seen);
         if has_waited {
             // The other run answers for what it has changed.
@@ -117,7 +119,7 @@ impl Run {
             return Ok(None);
         }
         let mut nodes = look()?.addresses();
-        self.claim.extend(console, &nodes, &self.access)?;
+        self.claim.extend(console, &nodes, &self.access, &mut self.unchecked)?;
         let now = look()?;
         nodes.retain(|id, _| self.intent.nodes.contains(id));
         self.claim.retain(&nodes);

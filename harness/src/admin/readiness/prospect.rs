@@ -35,7 +35,7 @@ pub(crate) fn after_steps(survey: &mut Survey, steps: &[Step]) -> io::Result<Rea
     // These commands need no permission for the checks, so a missing answer stops none of them.
     for reason in check.answer.reasons.iter_mut().filter(|it| it.lacks_answer()) {
         reason.text = format!("It is not known {}", reason.text);
-        reason.weight = Weight::Warning;
+        reason.weight = Weight::Assumed;
     }
     Ok(check.answer)
 }
@@ -53,10 +53,12 @@ impl Readiness {
         Ok(others)
     }
 
-    /// Like [`Self::into_warnings`], and prints them.
-    pub(crate) fn enforce(self, console: &mut dyn Console) -> io::Result<()> {
+    /// Like [`Self::into_warnings`], and prints them. Returns a sentence for each check that could not be made.
+    pub(crate) fn enforce(self, console: &mut dyn Console) -> io::Result<Vec<String>> {
+        let unanswered = self.reasons.iter().filter(|it| it.lacks_answer());
+        let unchecked = unanswered.map(|it| format!("{}.", it.text)).collect();
         self.into_warnings()?.iter().for_each(|text| console.warn(format_args!("{text}.")));
-        Ok(())
+        Ok(unchecked)
     }
 }
 

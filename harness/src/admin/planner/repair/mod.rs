@@ -160,7 +160,7 @@ fn plan_slots(entry: &str, access: &Access, limits: &Limits, demand: Demand) -> 
     let (survey, mut repair) = examine(entry, access, limits, Sight::ReadOnly)?;
     if repair.is_healthy() {
         repair.demand = demand;
-        repair.findings = verdict::lasting(entry, access, demand, manager::AGREEMENT)?;
+        repair.findings = verdict::lasting(entry, access, demand, manager::AGREEMENT)?.report.findings;
         // Only replicas show these two.
         for (kind, article) in [("open-slot", "The"), ("last-copy", "The replica")] {
             let cases = repair.findings.iter().filter(|it| it.kind == kind).flat_map(|it| &it.details);
