@@ -218,6 +218,10 @@ fn only_a_replica_that_has_had_the_keys_takes_over() {
         |events: &[Event]| Step::Failover(id(R), Manner::Takeover).danger(&after(events), Consent::Spare);
     assert_eq!(danger(&[RESTART, |it| at(it, A).holding.keys = Some(9)]), None);
     assert_eq!(danger(&[NEW_STREAM, |it| at(it, R).holding.keys = Some(0)]), Some(Danger::Overwrites(id(A))));
+    let no_keys: Event = |it| at(it, R).holding.keys = Some(0);
+    assert_eq!(danger(&[SILENT, UNLINKED, NEVER_LINKED, no_keys]), Some(Danger::Overwrites(id(A))));
+    assert_eq!(danger(&[SILENT, UNLINKED, NEVER_LINKED]), None);
+    assert_eq!(danger(&[SILENT, UNLINKED, no_keys]), None);
 }
 
 #[test]

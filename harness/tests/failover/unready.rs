@@ -70,10 +70,14 @@ fn an_empty_replica_of_redis_or_valkey_is_not_promoted() -> io::Result<()> {
 #[test]
 #[ignore = "slow"]
 fn a_takeover_by_an_empty_replica_needs_consent() -> io::Result<()> {
-    let cluster = with_empty_replica(&slotproof())?;
+    let mut cluster = with_empty_replica(&slotproof())?;
+    plan_is_refused(&cluster.nodes[3], "it may lack all keys")?;
+    refused(&["failover", &cluster.nodes[3].address(), "--takeover"], "may have the only copy");
+    cluster.nodes[0].kill();
     let replica = &cluster.nodes[3];
-    plan_is_refused(replica, "it may lack all keys")?;
-    refused(&["failover", &replica.address(), "--takeover"], "may have the only copy");
+    for way in ["--force", "--takeover"] {
+        refused(&["failover", &replica.address(), way], "may have the only copy");
+    }
     says(
         &done(&["failover", &replica.address(), "--takeover", "--discard-last-copy"])?,
         &["it may lack all keys"],

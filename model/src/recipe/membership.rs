@@ -56,7 +56,7 @@ pub enum Danger {
     Changed,
     /// It would empty a replica with this sign of a last copy.
     Empties(LastCopy),
-    /// This node has keys, and would copy a node that has never got them.
+    /// This node may have keys, and would copy a node that has never got them.
     Overwrites(NodeId),
 }
 
@@ -156,7 +156,13 @@ impl Step {
             // A master refuses FAILOVER, and the two other commands while it has keys.
             (_, Some(node), _) if node.is_master() => None,
             (Self::Failover(..), Some(node), _) => {
-                shard(at, nodes).find(|id| has_missed(node, &nodes[id], consent)).map(Danger::Overwrites)
+                // A master that is down may return with its files, and would then copy an empty replica.
+                let is_empty = node.was_never_linked && !node.may_have_keys() && consent == Consent::Spare;
+                let down = node.holding.master.filter(|id| is_empty && !nodes.contains_key(id));
+                shard(at, nodes)
+                    .find(|id| has_missed(node, &nodes[id], consent))
+                    .or(down)
+                    .map(Danger::Overwrites)
             }
             (Self::Replicate(..), Some(node), Consent::Older) => {
                 let has_source = nodes.get(&other).is_some_and(|it| it.holding.keys > Some(0));

@@ -254,7 +254,14 @@ impl<'a> Healing<'a> {
         run.unchecked.extend(readiness::after_steps(&mut survey, &[way.step(role.id)])?.enforce(console)?);
         // This run may have promoted the present master too.
         run.intent.goals.retain(|goal| role.master.is_none_or(|master| *goal != Goal::Leads(master)));
-        failover::promote(console, run, survey, way, Consent::Spare)?;
+        let gives_up_master = way != Way::Agreed && self.options.wanted.with_unreachable_masters;
+        failover::promote(
+            console,
+            run,
+            survey,
+            way,
+            if gives_up_master { Consent::Older } else { Consent::Spare },
+        )?;
         // Until the rest of the shard follows, its nodes look like spare ones.
         within(MARGIN, || {
             let is_behind = |it: &Member| Some(it.master.unwrap_or(it.id)) == role.master;
