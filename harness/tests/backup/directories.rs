@@ -217,7 +217,26 @@ fn a_dump_does_not_replace_append_only_files_with_writes_that_it_lacks() -> io::
     backup.restores(&to, &["--appendonly", "no"], 2, &[])?;
     backup.put(later, &log("SET b 1, DEL b, SET gone 1 PXAT 1"))?;
     stamp([30; 3])?;
-    backup.restores(&to, &[], 2, &["has each key of these append-only files"]).map(drop)
+    backup.restores(&to, &[], 2, &["has each key of these append-only files"])?;
+
+    // The files have lost their time stamps, and name each key of the dump.
+    let [old, new] = [1, 9000].map(|slot| key_of(slot, 0));
+    for (requests, keys, is_proven) in [
+        (format!("APPEND {new} value"), 2, true),
+        (format!("APPEND {new} value, APPEND {old} later"), 2, true),
+        (format!("APPEND {new} value, SADD later 1"), 3, true),
+        (format!("APPEND {new} value, FLUSHALL, SADD later 1"), 1, true),
+        (format!("APPEND {new} val"), 2, false),
+        (format!("SADD deleted 1, APPEND {new} value"), 3, false),
+    ] {
+        backup.put(later, &log(&requests))?;
+        stamp([30; 3])?;
+        match is_proven {
+            true => drop(backup.restores(&to, &[], keys, &[])?),
+            false => backup.restores_in_doubt(&to, keys, "nothing shows that it is older")?,
+        }
+    }
+    backup.restores(&to, &["--appendonly", "yes"], 3, &[]).map(drop)
 }
 
 #[test]
@@ -226,7 +245,7 @@ fn spare_files_are_left_out_and_the_dumps_of_other_shards_are_not() -> io::Resul
     let to = formed(&slotproof(), 1, &[])?;
     let with = |others: &[(&str, Vec<u8>)]| Backup::of(&[&[("dump.rdb", dump(10, &[1]))], others].concat());
     let (old, other) = (dump(0, &[1, 2]), dump(20, &[9000]));
-    let (whole, logged) = (conf(1, &["1 connected 0-16383"]), log(&format!("SET {} 1", key_of(1, 0))));
+    let (whole, logged) = (conf(1, &["1 connected 0-16383"]), log(&format!("SET {} value", key_of(1, 0))));
     for files in [
         &[("dump.rdb.bak", other.clone()), ("dump-old.rdb", other.clone())][..],
         &[("dump.rdb.bak", old.clone()), ("appendonly.aof", logged.clone())],

@@ -58,7 +58,7 @@ pub(super) fn find(
             format!("it has the files of more than {MAX_NODES} servers, which is the limit"),
         ));
     }
-    let undecided = choose_forms(&mut servers, &mut notes.warnings);
+    let undecided = choose_forms(&mut servers, notes);
     add_confs(&mut servers, &files);
     replicas::keep_newest(console, path, &mut servers, notes);
     if let Some(server) = servers.iter().find(|it| undecided.contains(&it.path)) {
@@ -201,7 +201,7 @@ fn snapshots(files: &[(PathBuf, Kind)]) -> Vec<Server> {
 
 /// Leaves one of the two forms to each server that has both a snapshot and append-only files.
 /// Returns the append-only files that stay although nothing has decided for them.
-fn choose_forms(servers: &mut Vec<Server>, warnings: &mut Vec<String>) -> BTreeSet<PathBuf> {
+fn choose_forms(servers: &mut Vec<Server>, notes: &mut Notes) -> BTreeSet<PathBuf> {
     let (logs, dumps): (Vec<&Server>, Vec<&Server>) = servers.iter().partition(|it| it.is_log());
     let paths = Vec::from_iter(dumps.iter().map(|it| it.path.as_path()));
     let (mut unused, mut undecided) = (BTreeMap::<Newer, Vec<PathBuf>>::new(), BTreeSet::new());
@@ -211,13 +211,19 @@ fn choose_forms(servers: &mut Vec<Server>, warnings: &mut Vec<String>) -> BTreeS
         if newer == Newer::Undecided {
             undecided.insert(log.path.clone());
         }
-        let older = if matches!(newer, Newer::Log | Newer::Undecided) { dump } else { &log.path };
+        let older =
+            if matches!(newer, Newer::Log | Newer::Unproven | Newer::Undecided) { dump } else { &log.path };
         unused.entry(newer).or_default().push(older.into());
     }
     for (newer, older) in &unused {
         servers.retain(|it| !older.contains(&it.path));
         let (why, other) = match newer {
             Newer::Log => ("a server with appendonly yes loads the append-only files beside it", "no"),
+            Newer::Unproven => (
+                "it differs from the append-only files beside it, and nothing shows that it is older. If the server \
+                 had appendonly yes, nothing is missing, and --appendonly yes says so",
+                "no",
+            ),
             Newer::DumpByTime => {
                 ("the dump beside it was saved after the last write of these append-only files", "yes")
             }
@@ -231,7 +237,8 @@ fn choose_forms(servers: &mut Vec<Server>, warnings: &mut Vec<String>) -> BTreeS
             0 => String::new(),
             others => format!(", like that of {}", counted(others, "other server")),
         };
-        warnings.push(format!(
+        let list = if *newer == Newer::Unproven { &mut notes.doubts } else { &mut notes.warnings };
+        list.push(format!(
             "{} is left out{more}: {why}. To restore it instead, add --appendonly {other}",
             older[0].display()
         ));

@@ -1,16 +1,20 @@
-//! Tells the kinds of a server's files apart, by their names and their first bytes.
+//! Tells the kinds of a server's files apart, by their names and their first bytes, and reads
+//! what they say about their age.
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use slotproof_model::migration::JobName;
+use slotproof_model::shard::Origin;
 use slotproof_node::data::EncodingLimits;
 use slotproof_node::rdb::{Item, RdbReader};
 
-use super::file::{Source, has_magic};
+use super::file::{PIECE, Source, has_magic};
 
 /// The number of bytes in which an RDB file has the fields about itself.
 const HEAD_BYTES: u64 = 1024;
+/// A mark of an append-only file is shorter than this number of bytes.
+const MARK_BYTES: usize = 128;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
@@ -83,7 +87,35 @@ fn begins_like_log(head: &[u8]) -> bool {
         && matches!(lines.nth(1), Some(b"SELECT\r" | b"FUNCTION\r" | b"MULTI\r"))
 }
 
-pub(super) fn head(path: &Path) -> Vec<u8> {
+/// Returns the replication ID and the offset up to which a dump goes, if it names them.
+pub(super) fn place_of_dump(path: &Path) -> Option<(String, u64)> {
+    let head = head(path);
+    match text_field(&head, "repl-id").filter(|id| !id.is_empty()) {
+        Some(id) => Some((id, text_field(&head, "repl-offset")?.parse().ok()?)),
+        None => marked_place(text_field(&head, Origin::FIELD)?.as_bytes()),
+    }
+}
+
+/// Like [`place_of_dump`], for append-only files that end with a mark.
+pub(super) fn place_of_log(parts: &[PathBuf]) -> Option<(String, u64)> {
+    marked_place(&last_line(parts.last()?)?)
+}
+
+fn marked_place(mark: &[u8]) -> Option<(String, u64)> {
+    if let Origin::At { id, offset } = Origin::parse(mark)? { Some((id, offset)) } else { None }
+}
+
+/// Returns the last line of a file, if it is whole and short.
+fn last_line(path: &Path) -> Option<Vec<u8>> {
+    let (mut file, mut piece, mut end) = (Source::open(path).ok()?, vec![0; PIECE], Vec::new());
+    while let len @ 1.. = file.read(&mut piece).ok()? {
+        end.extend_from_slice(&piece[..len]);
+        end.drain(..end.len().saturating_sub(MARK_BYTES));
+    }
+    end.strip_suffix(b"\n")?.rsplit(|byte| *byte == b'\n').next().map(Vec::from)
+}
+
+fn head(path: &Path) -> Vec<u8> {
     let mut head = Vec::new();
     // Whoever reads the whole file reports its errors.
     let _ = Source::open(path).and_then(|file| file.take(HEAD_BYTES).read_to_end(&mut head));
@@ -95,7 +127,7 @@ fn field(head: &[u8], wanted: &str) -> Option<i64> {
 }
 
 /// Returns a field that an RDB file has about itself. `head` has the first bytes of the file.
-pub(super) fn text_field(head: &[u8], wanted: &str) -> Option<String> {
+fn text_field(head: &[u8], wanted: &str) -> Option<String> {
     let mut reader = RdbReader::new(EncodingLimits::default(), false);
     reader.feed(head);
     while let Ok(Some(Item::Field { name, value })) = reader.read_item() {

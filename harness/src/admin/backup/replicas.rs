@@ -4,22 +4,18 @@
 
 use std::cmp::Ordering;
 use std::hash::RandomState;
-use std::io::{self, Read};
+use std::io;
 use std::path::Path;
 
 use slotproof_model::recipe::rebuild::order_of_copies;
-use slotproof_model::shard::Origin;
 
 use super::contents::Notes;
-use super::file::{PIECE, Source, visit_items};
+use super::file::{Source, visit_items};
 use super::folders::{Data, Server};
-use super::kinds::{head, text_field};
+use super::kinds::{place_of_dump, place_of_log};
 use super::load;
 use crate::admin::manager::{Console, counted};
 use crate::admin::operate::fingerprint::{hash_of, horizon_ms};
-
-/// A mark of an append-only file is shorter than this number of bytes.
-const MARK_BYTES: usize = 128;
 
 /// Leaves the newest copy of each shard whose master is there. A copy that differs from the chosen one, and
 /// is not known to be older, causes a doubt.
@@ -80,27 +76,10 @@ fn has_journals(server: &Server) -> bool {
 
 /// Returns the replication ID and the offset up to which the files of a server go, if they name them.
 fn place(server: &Server) -> Option<(String, u64)> {
-    let mark = match &server.data {
-        Data::Log { parts, .. } => last_line(parts.last()?)?,
-        Data::Snapshot { .. } => {
-            let head = head(&server.path);
-            if let Some(id) = text_field(&head, "repl-id").filter(|id| !id.is_empty()) {
-                return Some((id, text_field(&head, "repl-offset")?.parse().ok()?));
-            }
-            text_field(&head, Origin::FIELD)?.into()
-        }
-    };
-    if let Origin::At { id, offset } = Origin::parse(&mark)? { Some((id, offset)) } else { None }
-}
-
-/// Returns the last line of a file, if it is whole and short.
-fn last_line(path: &Path) -> Option<Vec<u8>> {
-    let (mut file, mut piece, mut end) = (Source::open(path).ok()?, vec![0; PIECE], Vec::new());
-    while let len @ 1.. = file.read(&mut piece).ok()? {
-        end.extend_from_slice(&piece[..len]);
-        end.drain(..end.len().saturating_sub(MARK_BYTES));
+    match &server.data {
+        Data::Log { parts, .. } => place_of_log(parts),
+        Data::Snapshot { .. } => place_of_dump(&server.path),
     }
-    end.strip_suffix(b"\n")?.rsplit(|byte| *byte == b'\n').next().map(Vec::from)
 }
 
 /// Whether two servers would load equal data. Returns `None` if one of them can't be read.
