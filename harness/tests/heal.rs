@@ -15,6 +15,7 @@ use slotproof::lab::tools::{Output, run};
 use self::without_history::{
     a_lost_change, a_lost_file_beside_deletions, a_lost_file_during_the_wait, deletions_before_a_repetition,
     deletions_during_a_repetition, deletions_during_an_introduction, expiry_before_an_introduction,
+    two_heirs,
 };
 use crate::support::{LIMIT, done, key_of, redis_8, refused, says, slotproof, tool, valkey};
 
@@ -488,6 +489,7 @@ on_valkey!(
     masters_without_conf,
     overrated_epoch,
     old_addresses_of_each_other,
+    two_heirs,
     a_lost_change,
     a_lost_file_beside_deletions,
     a_lost_file_during_the_wait

@@ -165,6 +165,27 @@ pub(super) fn a_lost_change(program: Program) -> io::Result<()> {
     Ok(())
 }
 
+/// The first master is gone. Its two replicas have as many keys, and only the second has the last change.
+pub(super) fn two_heirs(program: Program) -> io::Result<()> {
+    let mut site = with_doomed_key(program)?;
+    let second = site.start(4)?;
+    site.tool(&format!("cluster add-node {} ONE --master-id {}", site.address(second), site.address(0)), 0)?;
+    site.await_append_only_files()?;
+    site.cluster.nodes[3].terminate()?;
+    let mut master = site.cluster.nodes[0].connect()?;
+    master.ask(&["SET", &key_of(0, 0), "new"])?;
+    master.ask(&["WAIT", "1", "0"])?;
+    site.cluster.nodes[second].terminate()?;
+    site.cluster.nodes[0].kill();
+    [3, second].into_iter().try_for_each(|n| site.cluster.nodes[n].restart())?;
+    site.start(2)?;
+    site.await_loading()?;
+    assert!(site.tool("cluster fix ALL --yes", 3)?.stderr.contains("no history shows whether"));
+    site.tool(&format!("cluster failover {} --takeover --discard-last-copy", site.address(second)), 0)?;
+    assert_eq!(site.cluster.nodes[second].ask("DBSIZE")?, site.cluster.nodes[3].ask("DBSIZE")?);
+    site.cluster.wait("it serves the change", |_| Ok(site.first_value()?.text().as_deref() == Some("new")))
+}
+
 /// Adds requests to the append-only file of a stopped node.
 fn append(node: &Node, requests: &str) -> io::Result<()> {
     let mut files = fs::read_dir(node.dir.join("appendonlydir"))?.flatten().map(|it| it.path());

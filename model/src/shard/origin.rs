@@ -131,6 +131,19 @@ impl<'a> ReplicaData<'a> {
         progress(self.id, self.offset).unwrap_or(Progress { history: 0, offset: self.offset })
     }
 
+    /// Whether the ids show that this copy is not older than the other one. Redis and Valkey take a random
+    /// id when they start from an append-only file, so their offsets alone do not show that.
+    pub fn is_known_to_follow(&self, other: &Self) -> bool {
+        let is_other = |id: &str| id.starts_with(other.id) || other.id.starts_with(id);
+        match progress(self.id, self.offset).zip(progress(other.id, other.offset)) {
+            Some((own, its)) => own >= its,
+            None => {
+                is_other(self.id) && self.offset >= other.offset
+                    || self.second.is_some_and(|(id, _)| is_other(id))
+            }
+        }
+    }
+
     /// Returns the replica that becomes the master of a shard that has none. Each comes with its name, its
     /// number of keys, and its data if that belongs to the shard.
     ///

@@ -13,7 +13,7 @@ use slotproof_model::shard::ReplicaData;
 use slotproof_model::{Flags, NodeId, SlotSet};
 
 use super::survey::{Member, Survey, set_of};
-use super::{Way, counted, failed};
+use super::{Way, counted, doubt, failed};
 use crate::admin::observe::Reading;
 
 /// The greatest number of nodes in a chain of replicas. The rest of a longer chain is not read.
@@ -127,7 +127,7 @@ pub(crate) fn promotions(survey: &mut Survey, shards: &[Vec<NodeId>]) -> io::Res
     Ok(all)
 }
 
-/// Returns the replica with the newest data.
+/// Returns the replica with the newest data. Fails with a [`doubt`] if nothing shows which one that is.
 pub(crate) fn newest(survey: &mut Survey, replicas: &[NodeId]) -> io::Result<NodeId> {
     let mut told = Vec::with_capacity(replicas.len());
     for id in replicas {
@@ -142,7 +142,20 @@ pub(crate) fn newest(survey: &mut Survey, replicas: &[NodeId]) -> io::Result<Nod
     let copies = told
         .iter()
         .map(|(id, info)| (*id, info.keys_so_far(), ReplicaData::from_fields(|name| info.field(name))));
-    ReplicaData::newest(copies).ok_or_else(|| failed("no replica answers"))
+    let chosen = ReplicaData::newest(copies.clone()).ok_or_else(|| failed("no replica answers"))?;
+    let own = copies.clone().find(|(id, ..)| *id == chosen).and_then(|(.., data)| data);
+    for (id, keys, data) in copies.filter(|(id, keys, _)| *id != chosen && *keys > 0) {
+        if own.zip(data).is_some_and(|(own, its)| !own.is_known_to_follow(&its)) {
+            let [chosen, rival] = [chosen, id].map(|id| survey.called(&id));
+            return Err(doubt(format!(
+                "no master is chosen, because no history shows whether {chosen} or {rival} has the later writes. The \
+                 latter has {}.\nChoose one, and run this command again: slotproof cluster failover REPLICA --takeover \
+                 --discard-last-copy",
+                counted(keys, "key")
+            )));
+        }
+    }
+    Ok(chosen)
 }
 
 impl Promotion {
