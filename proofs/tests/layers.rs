@@ -271,6 +271,8 @@ fn the_tool_reads_info_through_one_module() {
     const EXCEPTIONS: [&str; 6] = [
         // It counts keys inside a transaction.
         "admin/manager/hidden.rs",
+        // It names the request for the limit of its reply, and reads no field.
+        "admin/reshard/limits.rs",
         // These need the raw reply: each replica's offset, a refusal, a new connection, each database.
         "admin/reshard/confirm.rs",
         "admin/reshard/guard/mod.rs",
