@@ -119,12 +119,13 @@ impl Outbox {
         self.left + stream.pending().len() as u64
     }
 
-    /// Notes that the lent stream has the whole reply to a request since `mark`.
+    /// Notes that the lent stream has the whole reply to a request since `mark`. A reply in a buffer
+    /// of the caller needs no note, because it is never held.
     #[inline]
     pub(super) fn note_reply(&mut self, stream: &Reply, mark: usize) {
         let (end, len) = (self.end_of(stream), stream.since(mark).len() as u64);
         let impact = std::mem::take(&mut self.impact);
-        if !std::mem::take(&mut self.has_sent_directly) && len > 0 {
+        if !std::mem::take(&mut self.has_sent_directly) && len > 0 && self.lent.is_some() {
             self.parts.add_reply(end - len..end, impact);
         }
     }
