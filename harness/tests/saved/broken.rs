@@ -57,7 +57,8 @@ const HIDDEN: [(&str, &str); 9] = [
 ];
 
 /// Findings that come from INFO, CLUSTER INFO or the list of jobs alone. The tests of their subjects cause them.
-const OF_OTHER_REPLIES: [&str; 10] = [
+const OF_OTHER_REPLIES: [&str; 11] = [
+    "kept-writes",
     "shard-stopped",
     "not-linearizable",
     "replica-not-member",

@@ -34,8 +34,9 @@ impl Console for Lines {
 fn verdicts(cluster: &Cluster, plan_first: PlanFirst) -> io::Result<Vec<String>> {
     let how =
         MoveOptions { yes: true, plan_first, plan_time: Duration::from_secs(3600), ..MoveOptions::default() };
-    let mut lines = Lines(Vec::new());
-    fix_with(&mut lines, &cluster.nodes[2].address(), &Access::default(), &FixOptions::default(), &how)?;
+    let (mut lines, mut options) = (Lines(Vec::new()), FixOptions::default());
+    options.accept_misplaced = true;
+    fix_with(&mut lines, &cluster.nodes[2].address(), &Access::default(), &options, &how)?;
     Ok(lines.0.into_iter().filter(|line| line.contains(" explored")).collect())
 }
 

@@ -252,7 +252,7 @@ fn a_source_that_has_lost_its_open_slot_and_kept_its_keys_is_repaired() -> io::R
     target.ask(&format!("CLUSTER SETSLOT 42 IMPORTING {}", source.id()?))?;
     target.ask(&format!("CLUSTER SETSLOT 42 NODE {}", target.id()?))?;
     cluster.wait_settled()?;
-    let out = done(&["fix", &source.address(), "--yes"])?;
+    let out = done(&["fix", &source.address(), "--yes", "--accept-misplaced"])?;
     has(&out, "Closing slot 42 at");
     has(&out, "Clients will find these keys again");
     assert_eq!(get(target, &key)?.as_deref(), Some("old"));
