@@ -339,7 +339,7 @@ fn a_write_that_waits_for_a_rewrite_locks_nobody_out_and_is_not_confirmed_after_
         wait_for("room", || info(&mut admin, "connected_clients") <= 4);
     }
     follow(&mut admin, &master);
-    assert!(writer.is_closed());
+    assert!(writer.reply().starts_with("-INDOUBT "));
 }
 
 #[test]
