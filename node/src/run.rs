@@ -198,6 +198,7 @@ async fn run_server(
         let mut say_ready = || ready.take().map_or((), |say| say());
         load_at_start(&shared).await?;
         load_journals(&shared).await?;
+        shared.borrow_mut().server().note_loaded_copy();
         if let Some(inquiry) = inquiry {
             inquiry.wait(&shared, &mut say_ready).await?;
         }

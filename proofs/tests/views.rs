@@ -12,27 +12,33 @@ const NOT_ALLOWED: &str = "the specification does not allow";
 /// Each world with its number of states, in the order of their cost.
 const QUICK: [(&str, usize); 4] =
     [("gate", 35_172), ("ballot", 13_388), ("four-voters", 1_391), ("joining", 26_181)];
-const SLOW: [(&str, usize); 9] = [
+const SLOW: [(&str, usize); 14] = [
+    ("weights", 28_807),
+    ("two-nodes", 8_115),
+    ("power-failover-power", 10_090),
+    ("cut", 14_417),
+    ("memory", 56_674),
     ("reads", 30_598),
     ("two-views", 33_467),
-    ("restart", 22_613),
+    ("restart", 23_646),
     ("power", 35_742),
-    ("power-without-boot-id", 162_414),
-    ("power-with-fsync", 14_429),
+    ("power-without-boot-id", 162_438),
+    ("power-with-fsync", 14_437),
     ("recovery-from-power", 10_521),
-    ("handover", 207_855),
+    ("handover", 226_070),
     ("first-view", 254_910),
 ];
-const LONG: [(&str, usize); 5] = [
+const LONG: [(&str, usize); 6] = [
+    ("master-syncs", 295_641),
     ("all-orders", 657_004),
     ("rivals", 315_547),
     ("three-members", 476_752),
-    ("recovery", 59_037),
-    ("handover-recovery", 11_199),
+    ("recovery", 76_823),
+    ("handover-recovery", 15_090),
 ];
 const ORDINARY: [(&str, usize); 4] = [
     ("ordinary-no-fault", 5_754),
-    ("ordinary-restart", 1_055_388),
+    ("ordinary-restart", 1_137_634),
     ("ordinary-failure", 1_052_950),
     ("ordinary-partition", 1_268_974),
 ];
@@ -61,7 +67,7 @@ fn restarts_handovers_and_first_views_hold() {
 }
 
 #[test]
-#[ignore = "long: 60 s"]
+#[ignore = "long: 70 s"]
 fn all_orders_hold_and_each_state_recovers() {
     hold(&LONG);
 }
@@ -138,6 +144,10 @@ fn the_seeded_faults_of_the_gate_are_found() {
 #[test]
 #[ignore = "slow"]
 fn the_other_seeded_faults_are_found() {
+    is_found(Mistake::NameSurvivesCut, "cut", LOST);
+    is_found(Mistake::TrustsBootId, "cut", LOST);
+    is_found(Mistake::StandsWithBootId, "master-syncs", "has lost the name of its copy");
+    is_found(Mistake::ConfirmsFromMemory, "memory", NOT_ALLOWED);
     is_found(Mistake::ReadHasNoMark, "reads", "a reply lacks a write");
     is_found(Mistake::IgnoresAccepted, "rivals", NOT_ALLOWED);
     is_found(Mistake::MemberLoadsDump, "recovery", "does not recover");
@@ -150,7 +160,7 @@ fn the_other_seeded_faults_are_found() {
 #[ignore = "needs z3"]
 fn the_invariants_are_inductive() {
     let z3 = Solver::new("z3").unwrap();
-    assert_eq!(Vec::from_iter(Part::of_views().iter().map(|part| z3.prove(part))), [Ok(28), Ok(14)]);
+    assert_eq!(Vec::from_iter(Part::of_views().iter().map(|part| z3.prove(part))), [Ok(28), Ok(14), Ok(22)]);
 }
 
 #[test]
@@ -171,6 +181,9 @@ fn the_induction_fails_without_each_rule() {
         (0, "proposal(v, b, u) and majority(q, v)", "proposal(v, b, u) and majority(q, u)"),
         (1, "require all m: consents(m, s)", "require consents(n, s)"),
         (1, "require m != n or all s: not bound(n, s)", ""),
+        (2, "require restarted(m) or m = master or n = master", ""),
+        (2, "has(n, w) or lacks(m, n, w)", "n != m"),
+        (2, "require has(n, w) and not restarted(n)", "require has(n, w)"),
     ] {
         let part = &parts[part];
         assert_eq!(part.text().matches(right).count(), 1, "{right}");

@@ -92,7 +92,7 @@ fn prove(args: &Prove) -> io::Result<bool> {
             Check::Induction => {
                 let solver = solver(args.solver.as_deref().or(only.map(|_| "z3")))?;
                 out::line(
-                    "Induction: a solver checks the specification of a whole job and that of a series of jobs, and those of a linearizable shard and its first view, for any number of replicas, witnesses, writes, ballots and crashes.",
+                    "Induction: a solver checks the specification of a whole job and that of a series of jobs, and those of a linearizable shard, its first view and its restarts, for any number of replicas, witnesses, writes, ballots and crashes.",
                 );
                 induction(solver.as_ref(), &all_parts())
             }

@@ -33,6 +33,36 @@ fn six_nodes_survive_each_kind_of_host_and_all_replicas() -> io::Result<()> {
 
 #[test]
 #[ignore = "slow"]
+fn the_masters_alone_are_a_quorum_and_drop_dead_voters() -> io::Result<()> {
+    let mut rig = Rig::start(tool(), Shape { replicas: 2, node_timeout_ms: 4000, ..Shape::default() })?;
+    (0..SHARDS).try_for_each(|at| shows(&rig, at, "view_votes", "2,2,2,1,1,1,1,1,1"))?;
+    (4..9).for_each(|at| rig.process(at).kill());
+    serves_all(&rig, "lost")?;
+    shows(&rig, 0, "view_votes", "1,1,1,1")?;
+    crate::support::done(&["failover", &rig.node(3).address()])?;
+    rig.process(3).kill();
+    serves_all(&rig, "lost again")
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_shutdown_promotes_no_replica_that_forbids_it() -> io::Result<()> {
+    let mut rig = start_patient()?;
+    rig.node(0).ask(&format!("SET {} 1", key()))?;
+    rig.node(3).ask("CONFIG SET cluster-replica-no-failover yes")?;
+    wait_for("the master knows", || {
+        Ok(rig.node(0).view()?.iter().any(|it| it.flags.contains("nofailover")))
+    })?;
+    rig.process(0).terminate()?;
+    rig.process(0).restart()?;
+    assert_eq!(insist(&rig, &["GET", &key()])?, bulk("1"));
+    has_members(&rig, &[0, 3])?;
+    assert!(!rig.node(0).log()?.contains("auto failover"));
+    Ok(())
+}
+
+#[test]
+#[ignore = "slow"]
 fn a_master_that_only_its_replica_reaches_is_replaced() -> io::Result<()> {
     let rig = start()?;
     rig.network.block(&[0], &[1, 2, 4, 5]);
@@ -98,7 +128,6 @@ fn a_restarted_master_gives_way_to_its_replica() -> io::Result<()> {
 #[ignore = "slow"]
 fn a_master_that_cannot_write_its_file_gives_way() -> io::Result<()> {
     let rig = start()?;
-    assert!(error_of(&rig, 0, "CONFIG SET appendonly no").contains("cluster-linearizable"));
     rig.node(0).fill_disk()?;
     insist(&rig, &["SET", &key(), "1"])?;
     has_members(&rig, &[3])?;

@@ -71,7 +71,7 @@ fn the_same_partition_loses_writes_only_without_the_setting() -> io::Result<()> 
 
 #[test]
 #[ignore = "slow"]
-fn the_tool_names_what_a_new_node_or_a_pair_lacks() -> io::Result<()> {
+fn a_pair_fails_over_by_hand_and_the_tool_names_what_a_new_node_lacks() -> io::Result<()> {
     let mut cluster = Cluster::start(
         2,
         &slotproof(),
@@ -80,13 +80,19 @@ fn the_tool_names_what_a_new_node_or_a_pair_lacks() -> io::Result<()> {
     )?;
     cluster.form(1)?;
     let other = Cluster::start(1, &slotproof(), &["--appendonly", "yes"], false)?;
-    let [master, replica, new] =
-        [&cluster.nodes[0], &cluster.nodes[1], &other.nodes[0]].map(|it| it.address());
+    let [master, new] = [&cluster.nodes[0], &other.nodes[0]].map(|it| it.address());
     cluster.nodes[1].ask(&format!("CLUSTER REPLICATE {}", cluster.nodes[0].id()?))?;
     wait_for("the replica says why", || {
         Ok(cluster.nodes[1].info("cluster_view_waits_for")?.contains("third node"))
     })?;
-    refused(&["failover", &replica], "needs a third node");
+    wait_for("the master serves", || cluster.nodes[0].ask("SET k 0").map(|_| true))?;
+    for (at, count) in [(1, 1), (0, 2)] {
+        let node = &cluster.nodes[at];
+        wait_for("it is outside", || Ok(node.info("cluster_view_joins_for_failover")? == "1"))?;
+        assert!(node.ask("CLUSTER FAILOVER FORCE").unwrap_err().to_string().contains("no member"));
+        done(&["failover", &node.address()])?;
+        assert_eq!(node.ask("INCR k")?, Value::Int(count));
+    }
     refused(&["replace", &master, &new, "--yes"], "lacks cluster-linearizable");
     assert!(done(&["add-node", &new, &master])?.text().contains("lacks cluster-linearizable"));
     refused(

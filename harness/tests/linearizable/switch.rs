@@ -84,24 +84,3 @@ fn a_release_without_views_refuses_their_file() -> io::Result<()> {
     assert!(out.text().contains("corrupted cluster config file") && out.success().is_err());
     Ok(())
 }
-
-#[test]
-#[ignore = "slow"]
-fn the_file_of_the_setting_stays_on_until_it_is_turned_off_itself() -> io::Result<()> {
-    let mut cluster = Cluster::start(1, &crate::support::slotproof(), &[], false)?;
-    cluster.form(1)?;
-    let node = &mut cluster.nodes[0];
-    node.ask("CONFIG SET cluster-linearizable yes")?;
-    wait_for("it has a view", || Ok(node.info("cluster_linearizable")? == "on"))?;
-    node.ask("SET k 1")?;
-    node.ask("CONFIG SET cluster-linearizable no")?;
-    wait_for("it has none", || {
-        Ok(!node.ask("CLUSTER INFO")?.text().unwrap().contains("cluster_linearizable"))
-    })?;
-    node.restart()?;
-    wait_for("it has its key", || Ok(node.ask("GET k")? == bulk("1")))?;
-    node.ask("CONFIG SET appendonly no")?;
-    node.restart()?;
-    assert_eq!(node.ask("CONFIG GET appendonly")?, Value::Array(vec![bulk("appendonly"), bulk("no")]));
-    Ok(())
-}

@@ -99,6 +99,8 @@ node_state! {
         left_open: BTreeSet<Slot>, since 21;
         /// The views of linearizable shards. Worlds with one have no exchangeable nodes.
         views: Option<Box<crate::views::Views>>, since 21 => kept;
+        /// How far the files of the members of my view go.
+        comparison: Option<Box<crate::views::Comparison>>, since 22 => kept;
     }
 
     // Traces and digests leave these out. They have their default values in a new node.

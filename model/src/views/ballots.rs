@@ -17,7 +17,7 @@ impl NodeState {
         let (me, views) = (self.me, self.views_mut().clone());
         let may_stand = self.is_member() || mistake!(views, OutsiderStands) && views.copy != 0;
         // A successor in doubt would hold the moving slots, and could claim them above the epoch of their move.
-        if !may_stand || !self.is_master() && self.awaits_outcome(cx) {
+        if !may_stand || self.awaits_comparison() || !self.is_master() && self.awaits_outcome(cx) {
             return;
         }
         // The terms of a hand-over must name each node that can become the master. And only the stream of
@@ -28,6 +28,7 @@ impl NodeState {
         let Some(ballot) = record.ballots().begin(place) else { return };
         let (of, accepted) = (record.view.stamp, record.accepted.clone());
         self.views_mut().standing = Some(Standing { plan, fence, added: Vec::new() });
+        self.end_comparison();
         self.save_fsync();
         self.count_view_promise(me, of, ballot, accepted, cx);
         self.ask_voters();
@@ -213,8 +214,12 @@ impl NodeState {
         if self.views_mut().shard != Some(shard) {
             return;
         }
-        let (leads, is_sole) = (self.leads_view(), self.is_sole_member());
+        let (leads, is_sole, is_unproven) = (self.leads_view(), self.is_sole_member(), self.is_unproven());
         let views = self.views_mut();
+        // I have proposed this view before my restart.
+        if leads && is_unproven {
+            views.resignation = Some(Resignation::Restarted);
+        }
         (views.standing, views.is_untold) = (None, true);
         views.resignation.take_if(|it| {
             if *it == Resignation::Leaves {

@@ -92,9 +92,14 @@ impl NodeState {
                 self.views_mut().consents.retain(|_, (founder, _)| Some(*founder) != master);
                 return None;
             }
+            Command::Failover(Failover::Agreed { .. }) if self.joins_for_failover() => return None,
             Command::Failover(_) if self.is_outside_view() && !self.is_master() => {
                 "This replica is no member of its shard, so it may lack acknowledged writes. Wait until CLUSTER INFO \
                  shows cluster_view_ready:1, or accept a loss with CLUSTER FAILOVER TAKEOVER"
+            }
+            Command::Failover(_) if self.awaits_comparison() && !self.is_master() => {
+                "This replica has restarted without an fsync, and another member may have later writes. Start that \
+                 member, or accept a loss with CLUSTER FAILOVER TAKEOVER"
             }
             Command::Failover(_) if self.resigns_from().is_some() && !self.is_master() => {
                 "This replica is leaving its shard"

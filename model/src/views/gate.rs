@@ -31,6 +31,8 @@ pub struct Duty {
     may_confirm: bool,
     /// Whether a start would notice that the system has lost writes without fsync.
     has_boot_id: bool,
+    /// Whether each start gives the name of the copy up, unless it follows a shutdown with an fsync.
+    is_volatile: bool,
     #[cfg(feature = "check")]
     mistake: Option<super::Mistake>,
 }
@@ -48,7 +50,8 @@ pub struct Confirmation {
 
 impl NodeState {
     /// Returns what the gate needs. The shell passes it on after each step, before any effect. A node
-    /// whose nodes.conf is not `is_saved` confirms nothing, because a restart could forget its slots.
+    /// whose nodes.conf is not `is_saved` confirms nothing, because a restart could forget its slots. Nor does a
+    /// restarted member, whose report has to stay true.
     #[doc(hidden)]
     pub fn duty(&self, is_saved: bool) -> Duty {
         let Some(views) = &self.views else { return Duty::default() };
@@ -66,8 +69,9 @@ impl NodeState {
             is_master: self.is_master(),
             leads: self.is_master() && self.leads_view(),
             replicas: if self.is_master() { record.view.replicas.clone() } else { Vec::new() },
-            may_confirm: may_confirm && is_saved,
+            may_confirm: may_confirm && is_saved && self.restart().is_none(),
             has_boot_id: views.boot.is_some(),
+            is_volatile: views.boot == Some(0),
             #[cfg(feature = "check")]
             mistake: views.mistake,
             ..outside
@@ -78,6 +82,9 @@ impl NodeState {
 impl Duty {
     /// Returns the last group of writes that a restart loads, unless it gives the copy another name.
     fn safe_group(&self, log: &Log) -> Option<u64> {
+        if super::watch::has_no_file(log) && (self.is_volatile || mistake!(self, ConfirmsFromMemory)) {
+            return Some(u64::MAX);
+        }
         let durable = log.durable().filter(|_| log.before_dump.is_none())?;
         Some(if self.has_boot_id || mistake!(self, ConfirmsWithoutBootId) { log.written } else { durable })
     }

@@ -48,9 +48,9 @@ impl NodeState {
             self.save_fsync();
             if was_member {
                 let why = match (has_power, files.are_old) {
-                    (false, _) => "the machine may have lost writes that had no fsync",
+                    (false, _) => "it had writes without an fsync, and they may be lost",
                     (_, true) => "a peer knows of newer files",
-                    _ => "the append-only file is missing, or is another one",
+                    _ => "its files are missing, or are other ones",
                 };
                 self.log_about_view(format!(
                     "My data may lack acknowledged writes, because {why}. I am no member any more."
@@ -80,6 +80,12 @@ impl NodeState {
     #[doc(hidden)]
     pub fn has_named_copy(&self) -> bool {
         self.own_copy().copy != 0
+    }
+
+    /// Returns the name of the copy of this node, or 0.
+    #[doc(hidden)]
+    pub fn name_of_copy(&self) -> u64 {
+        self.own_copy().copy
     }
 
     /// Whether I am a master whose data may lack acknowledged writes. It must not replace any other data.

@@ -17,7 +17,7 @@ pub enum Membership {
     Shared,
     /// It is the only member, and a replica within reach may become one.
     AwaitsReplica,
-    /// It is the only member, and stays that.
+    /// It is a master whose place no other member may take.
     Sole,
 }
 
@@ -31,8 +31,12 @@ impl NodeState {
                 && self.has_setting(id)
                 && !self.is_leaving(id)
         };
-        Some(match self.shard_view()?.replicas.is_empty() {
+        let replicas = &self.shard_view()?.replicas;
+        Some(match replicas.is_empty() {
             _ if !self.is_member() => Membership::Outside,
+            false if self.leads_view() && replicas.iter().all(|it| self.never_stands(&it.node)) => {
+                Membership::Sole
+            }
             false => Membership::Shared,
             true if self.others().len() > 1 && self.others().iter().any(may_join) => {
                 Membership::AwaitsReplica
@@ -57,17 +61,22 @@ impl NodeState {
             && !self.is_choosing_view()
     }
 
+    /// Whether I am a replica that becomes a member only for a manual failover, because a third voter is missing.
+    pub(super) fn joins_for_failover(&self) -> bool {
+        let may_vote = |id: &&NodeId| self.has_setting(id) || self.status_of(id).is_none();
+        self.is_outside_view()
+            && !self.is_master()
+            && self.wants_views()
+            && 1 + self.others().iter().filter(may_vote).count() < LEAST_VOTERS
+    }
+
     /// Returns what keeps a replica from becoming a member, unless time alone ends that.
     fn obstacle_to_membership(&self) -> Option<&'static str> {
         self.shard_view().filter(|_| !self.is_member() && !self.is_master())?;
-        let voters = 1 + self
-            .others()
-            .iter()
-            .filter(|id| self.has_setting(id) || self.status_of(id).is_none())
-            .count();
         match self.wants_views() {
             false => Some("cluster-linearizable yes at this node"),
-            true => (voters < LEAST_VOTERS)
+            true => self
+                .joins_for_failover()
                 .then_some("a third node with cluster-linearizable yes, which has to vote"),
         }
     }
@@ -90,8 +99,10 @@ impl NodeState {
             fields.push(("view", view.stamp.number.to_string()));
             fields.push(("view_members", names(view.members().map(|member| member.node))));
             fields.push(("view_voters", names(view.voters.iter().copied())));
+            fields.push(("view_votes", view.votes().map(|it| it.to_string()).collect::<Vec<_>>().join(",")));
             fields.push(("view_is_member", u8::from(self.is_member()).to_string()));
         }
+        fields.extend(self.joins_for_failover().then(|| ("view_joins_for_failover", "1".to_owned())));
         fields.push(("view_ready", u8::from(self.is_ready(is_current)).to_string()));
         let waits_for = waits_for.or_else(|| self.obstacle_to_membership().map(String::from));
         fields.extend(waits_for.map(|what| ("view_waits_for", what)));

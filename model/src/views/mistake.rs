@@ -34,6 +34,14 @@ pub enum Mistake {
     NameSurvivesPowerLoss,
     /// A copy keeps its name while a dump replaces it.
     NameSurvivesDump,
+    /// A copy that has confirmed without fsync keeps its name although its file was cut.
+    NameSurvivesCut,
+    /// A restarted member stands because its boot id is the same, and compares no files.
+    TrustsBootId,
+    /// A replica that will sync each write as the master stands with its boot id.
+    StandsWithBootId,
+    /// A node without a file confirms, although a restart could keep the name of its copy.
+    ConfirmsFromMemory,
     /// A member loads a dump.
     MemberLoadsDump,
     /// A restarted master does not resign.

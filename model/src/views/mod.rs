@@ -8,6 +8,7 @@
 //! | `view.rs`, `state.rs`, `vocabulary.rs`, `text.rs` | what a node saves, gets and sends |
 //! | `gate.rs` | when a reply may leave, and what a replica confirms |
 //! | `ballots.rs`, `voters.rs` | the choice of the next view |
+//! | `compare.rs` | which restarted member may lead a ballot |
 //! | `roles.rs` | a view gives a node its role, and a copy has its own slots |
 //! | `status.rs`, `first.rs` | how views spread, and how a shard gets its first one |
 //! | `guards.rs`, `commands.rs` | what the bus, hand-overs and operators may do |
@@ -33,6 +34,7 @@ macro_rules! mistake {
 
 mod ballots;
 mod commands;
+mod compare;
 mod first;
 mod gate;
 mod guards;
@@ -52,6 +54,8 @@ mod vocabulary;
 mod voters;
 mod watch;
 
+pub(crate) use compare::Comparison;
+pub use compare::Report;
 pub use gate::{Confirmation, Confirmer, Duty, Gate};
 pub use guards::{Files, joins_at_once};
 pub use info::Membership;

@@ -35,6 +35,18 @@ impl NodeState {
         self.views.as_ref().is_some_and(|views| views.boot.is_some())
     }
 
+    pub(crate) fn is_volatile(&self) -> bool {
+        self.views.as_ref().is_some_and(|views| views.boot == Some(0))
+    }
+
+    /// Whether I have restarted, and lack the report of this member about this view.
+    pub(crate) fn lacks_report(&self, node: NodeId, view: &View) -> bool {
+        self.is_unproven()
+            && self.shard_view() == Some(view)
+            && self.members_ahead().any(|id| id == node)
+            && self.report_of(&node).is_none_or(|it| it.of != view.stamp)
+    }
+
     pub(crate) fn copy_has(&self, slot: Slot) -> bool {
         self.views.as_ref().and_then(|views| views.slots.as_ref()).is_some_and(|slots| slots.contains(slot))
     }

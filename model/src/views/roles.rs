@@ -17,7 +17,7 @@ use crate::types::slot::{Slot, SlotSet};
 impl NodeState {
     /// Makes my role and my table agree with my view and my copy. Each step ends with this.
     pub(crate) fn follow_view(&mut self, cx: &mut StepContext<'_>) {
-        let Some(views) = &self.views else { return };
+        let Some(views) = &self.views else { return self.tidy_comparison() };
         if views.shard.is_none() {
             let of_master = views.live().find(|view| Some(view.master.node) == self.myself().master);
             if let Some(shard) = of_master.map(|view| view.stamp.shard) {
@@ -50,6 +50,7 @@ impl NodeState {
             self.save_fsync();
         }
         self.forget_what_has_ended();
+        self.tidy_comparison();
         self.note_stop();
     }
 

@@ -10,6 +10,7 @@ use crate::paxos::{Ballots, Lead, Proposal};
 use crate::state::NodeState;
 use crate::state::digest::Hash;
 use crate::state::value::Digested;
+use crate::types::address::Flags;
 use crate::types::id::{Epoch, NodeId};
 use crate::types::slot::SlotSet;
 
@@ -180,6 +181,11 @@ impl NodeState {
     /// Whether I know a node, and do not take it for dead.
     pub(super) fn reaches(&self, node: &NodeId) -> bool {
         self.peer(node).is_some_and(|peer| !peer.is_pfail() && !peer.is_fail())
+    }
+
+    /// Whether a node replaces its master only if an operator asks for that.
+    pub(super) fn never_stands(&self, node: &NodeId) -> bool {
+        self.peer(node).is_some_and(|peer| peer.flags.any(Flags::NOFAILOVER))
     }
 
     /// Returns the other nodes of my table.

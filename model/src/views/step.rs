@@ -16,6 +16,8 @@ impl NodeState {
                 self.save_fsync();
                 self.others().into_iter().for_each(|id| self.send_status(id, None));
             }
+            Input::Loaded { reach, is_cut } => self.note_files(reach, is_cut),
+            Input::Reaches(reach) => self.answer_askers(Some(reach)),
             Input::Started(files) => self.judge_files(files),
             Input::Named(copy) if !self.has_named_copy() => {
                 self.views_mut().copy = copy;
@@ -49,6 +51,7 @@ impl NodeState {
     pub(super) fn has_open_calls(&self) -> bool {
         let leads_ballot = self.own_record().is_some_and(|record| record.lead.is_some());
         leads_ballot
+            || self.restart().is_some()
             || self.resigns_from().is_some()
             || self.wants_views() && self.is_master() && self.shard_view().is_none()
     }
@@ -56,6 +59,7 @@ impl NodeState {
     fn tend_views(&mut self, random: u64, cx: &mut StepContext<'_>) {
         self.tend_first_view(random, cx);
         self.ask_voters();
+        self.ask_for_reports();
         if self.resigns_from().is_some() {
             self.tell_members();
         }
@@ -80,6 +84,8 @@ impl NodeState {
             Call::Founds { shard, slots } => self.consent(from, shard, &slots),
             Call::Consents(shard) => return self.count_consent(from, shard, cx),
             Call::Withdrawn(shard) => return self.release_consent(from, shard),
+            Call::AskReach => return self.note_asker(from),
+            Call::Reach(report) => return self.note_report(from, report),
             Call::AskOwners(shard) => Some(self.tell_owners(shard)),
             Call::Owners { of, elsewhere } => return self.read_owners(from, of, &elsewhere),
         };

@@ -22,6 +22,8 @@ pub enum Stop {
     NoMember(NodeId),
     /// A member is down, and too few voters are within reach to go on without it.
     NoQuorum,
+    /// This member has restarted with writes that had no fsync. The other one may have more, and does not take over.
+    Unproven(NodeId),
 }
 
 impl Stop {
@@ -30,7 +32,7 @@ impl Stop {
         match self {
             Self::Resigned(Resignation::Files) => "files",
             Self::Resigned(_) | Self::Replaced => "failover",
-            Self::MemberDown(_) => "member-down",
+            Self::MemberDown(_) | Self::Unproven(_) => "member-down",
             Self::NoMember(_) => "no-member",
             Self::NoQuorum => "no-quorum",
         }
@@ -46,6 +48,11 @@ impl fmt::Display for Stop {
             Self::Resigned(Resignation::Leaves) | Self::Replaced => f.write_str("This master waits for a replica to take over"),
             Self::Resigned(Resignation::Files) => f.write_str("This master can't write its files. Free or repair its disk"),
             Self::MemberDown(id) => write!(f, "A shard has stopped, because only node {id} has all its acknowledged writes. Start that node. {ACCEPT}"),
+            Self::Unproven(id) => write!(
+                f,
+                "A shard has stopped, because a member has restarted without an fsync, and node {id} may have later writes. \
+                 Start that node. If it has cluster-replica-no-failover, send it CLUSTER FAILOVER FORCE. {ACCEPT}"
+            ),
             Self::NoMember(id) => write!(f, "The shard of {id} has stopped, because each of its copies may lack acknowledged writes. {ACCEPT}"),
             Self::NoQuorum => f.write_str(
                 "This shard has stopped, because a member and most other nodes are out of reach. Start them. If they are \
@@ -64,12 +71,18 @@ impl NodeState {
         if let Some(stop) = self.lack_of_members(view).filter(|_| !self.is_member()) {
             return Some(stop);
         }
+        let stays_away = |id: &NodeId| {
+            let is_ahead = self.report_of(id).is_some() && *id != view.master.node;
+            !self.reaches(id) || is_ahead && self.never_stands(id)
+        };
+        let awaited = self.members_ahead().find(stays_away).filter(|_| self.awaits_comparison());
         match views.resignation.filter(|_| self.is_master()) {
             _ if !view.is_quorum(|id| self.reaches(id))
                 && (is_stuck() || self.is_master() && views.resignation.is_some()) =>
             {
                 Some(Stop::NoQuorum)
             }
+            _ if awaited.is_some() => awaited.map(Stop::Unproven),
             Some(why) => Some(Stop::Resigned(why)),
             None => self.has_lost_view().then_some(Stop::Replaced),
         }

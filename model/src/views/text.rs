@@ -3,29 +3,34 @@
 //! | value | form |
 //! |---|---|
 //! | stamp | `shard.number`. The names of shards and copies are hexadecimal |
-//! | view | `stamp/epoch/is_last/tie_breakers/node:copy,node:copy/voter,voter`, with the master first |
+//! | view | `stamp/epoch/is_last/masters/node:copy,node:copy/voter,voter`, with the master first. `masters` is `count`, or `countxweight` |
+//! | reach | `history:offset` |
 //! | slots | `0-9,20-20`, or `none` |
 //! | confirmation | `stamp/copy/offset` |
 //! | call | a verb and its fields, with spaces between them |
-//! | saved state | `1/is_wanted/copy/boot/shard/slots`, then `;record=view=promised=ballot=view` for each shard, and `;consent=shard=founder=slots` |
+//! | saved state | `1/is_wanted/copy/boot/shard/slots`, then `;record=view=promised=ballot=view` for each shard, `;consent=shard=founder=slots`, and `;restart=reach=is_proven` |
 //!
 //! A missing value is `-`.
 
 use core::fmt;
 
+use super::compare::{Report, Restart};
 use super::gate::Confirmation;
 use super::state::{MAX_SHARDS, Record, Views};
 use super::status::MAX_KNOWN;
-use super::view::{Member, Stamp, View};
+use super::view::{Masters, Member, Stamp, View};
 use super::vocabulary::{Call, Status};
 use crate::message::Body;
 use crate::state::NodeState;
 use crate::text::fields::{fields, optional, or_dash, parse_ranges, ranges};
+use crate::types::files::Progress;
 use crate::types::id::{Epoch, NodeId};
 use crate::types::slot::{SLOTS, SlotSet};
 
 /// The id of the module messages that carry calls. Other servers and older releases ignore them.
 const MODULE: [u8; 8] = *b"Slotvws\0";
+/// The id for the calls that release 0.1.3 lacks. It ignores them, and would warn of them under the other id.
+const MODULE_OF_REACH: [u8; 8] = *b"Slotvws2";
 /// The version of the calls and of the saved state.
 const VERSION: u8 = 1;
 
@@ -39,6 +44,11 @@ fn flag(text: &str) -> Option<bool> {
 
 fn node(text: &str) -> Option<NodeId> {
     NodeId::parse(text.as_bytes()).ok()
+}
+
+fn progress(text: &str) -> Option<Progress> {
+    let (history, offset) = text.split_once(':')?;
+    Some(Progress { history: history.parse().ok()?, offset: offset.parse().ok()? })
 }
 
 fn list<T: fmt::Display>(items: impl IntoIterator<Item = T>) -> String {
@@ -68,14 +78,19 @@ impl fmt::Display for View {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let members = list(self.members().map(|it| format!("{}:{:x}", it.node, it.copy)));
         let (is_last, voters) = (u8::from(self.is_last), list(&self.voters));
-        write!(f, "{}/{}/{is_last}/{}/{members}/{voters}", self.stamp, self.epoch, self.tie_breakers)
+        let masters = match self.masters {
+            Masters { count, weight: 1 } => count.to_string(),
+            Masters { count, weight } => format!("{count}x{weight}"),
+        };
+        write!(f, "{}/{}/{is_last}/{masters}/{members}/{voters}", self.stamp, self.epoch)
     }
 }
 
 impl View {
     /// Reads what `to_string` has written.
     pub fn parse(text: &str) -> Option<Self> {
-        let [of, epoch, is_last, tie_breakers, members, voters] = fields(text, '/')?;
+        let [of, epoch, is_last, masters, members, voters] = fields(text, '/')?;
+        let (count, weight) = masters.split_once('x').unwrap_or((masters, "1"));
         let member = |text: &str| {
             text.split_once(':').and_then(|(id, copy)| Some(Member { node: node(id)?, copy: hex(copy)? }))
         };
@@ -87,7 +102,7 @@ impl View {
             master: members.next()??,
             replicas: members.collect::<Option<_>>()?,
             voters: voters.split(',').map(node).collect::<Option<_>>()?,
-            tie_breakers: tie_breakers.parse().ok()?,
+            masters: Masters { count: count.parse().ok()?, weight: weight.parse().ok()? },
         };
         Some(view).filter(Self::is_well_formed)
     }
@@ -142,6 +157,10 @@ impl fmt::Display for Call {
             Self::Withdrawn(shard) => write!(f, "WITHDRAWN {shard:x}"),
             Self::AskOwners(shard) => write!(f, "ASK-OWNERS {shard:x}"),
             Self::Owners { of, elsewhere } => write!(f, "OWNERS {of} {}", slots_text(elsewhere)),
+            Self::AskReach => f.write_str("ASK-REACH"),
+            Self::Reach(Report { of, reach, has_restarted }) => {
+                write!(f, "REACH {of} {} {}", or_dash(*reach), u8::from(*has_restarted))
+            }
         }
     }
 }
@@ -149,13 +168,14 @@ impl fmt::Display for Call {
 impl Call {
     /// Returns the body of the bus message that carries this call.
     pub fn body(&self) -> Body {
-        Body::Module { id: MODULE, kind: VERSION, payload: self.to_string().into_bytes().into() }
+        let id = if matches!(self, Self::AskReach | Self::Reach(_)) { MODULE_OF_REACH } else { MODULE };
+        Body::Module { id, kind: VERSION, payload: self.to_string().into_bytes().into() }
     }
 
     /// Reads the call in a bus message. Returns `None` for any other message, and an error for a call that
     /// is damaged or of a later version.
     pub fn from_body(body: &Body) -> Option<Result<Self, &'static str>> {
-        let Body::Module { id: MODULE, kind, payload } = body else { return None };
+        let Body::Module { id: MODULE | MODULE_OF_REACH, kind, payload } = body else { return None };
         let text = core::str::from_utf8(payload).ok().filter(|_| *kind == VERSION);
         Some(text.and_then(Self::parse).ok_or("a damaged or unknown call about a view"))
     }
@@ -191,6 +211,12 @@ impl Call {
             ["WITHDRAWN", shard] => Self::Withdrawn(hex(shard)?),
             ["ASK-OWNERS", shard] => Self::AskOwners(hex(shard)?),
             ["OWNERS", of, slots] => Self::Owners { of: stamp(of)?, elsewhere: parse_slots(slots)? },
+            ["ASK-REACH"] => Self::AskReach,
+            ["REACH", of, reach, has_restarted] => Self::Reach(Report {
+                of: stamp(of)?,
+                reach: optional(reach, progress)?,
+                has_restarted: flag(has_restarted)?,
+            }),
             _ => return None,
         })
     }
@@ -222,7 +248,10 @@ impl NodeState {
             .filter(|it| it.is_wanted || !it.records.is_empty() || !it.consents.is_empty())?;
         let votes = |view: &View| view.voters.contains(&self.me) && self.peer(&view.master.node).is_some();
         let has_part = views.shard.is_some() || !views.consents.is_empty() || views.live().any(votes);
-        Some(format!("{}views {views}\n", if has_part { "" } else { "vars " }))
+        let restart =
+            self.restart().map(|it| format!(";restart={}={}", or_dash(it.reach), u8::from(it.is_proven)));
+        let restart = restart.unwrap_or_default();
+        Some(format!("{}views {views}{restart}\n", if has_part { "" } else { "vars " }))
     }
 
     /// Loads the value of the line that [`Self::saved_views`] has returned.
@@ -231,12 +260,16 @@ impl NodeState {
     /// If it is damaged, or of a later version.
     #[doc(hidden)]
     pub fn load_views(&mut self, text: &str) -> Result<(), String> {
-        self.views =
-            Some(Box::new(self.parse_views(text).ok_or("the views are damaged, or of a later version")?));
+        let (views, restart) =
+            self.parse_views(text).ok_or("the views are damaged, or of a later version")?;
+        self.views = Some(Box::new(views));
+        if restart.is_some() {
+            self.comparison_mut().restart = restart;
+        }
         Ok(())
     }
 
-    fn parse_views(&self, text: &str) -> Option<Views> {
+    fn parse_views(&self, text: &str) -> Option<(Views, Option<Restart>)> {
         let slots = |text: &str| self.own_sized(&parse_slots(text)?).ok();
         let mut entries = text.split(';');
         let [version, is_wanted, copy, boot, shard, own] = fields(entries.next()?, '/')?;
@@ -248,10 +281,15 @@ impl NodeState {
             slots: optional(own, slots)?,
             ..Views::default()
         };
+        let mut restart = None;
         for entry in entries {
             match entry.splitn(6, '=').collect::<Vec<_>>()[..] {
                 ["consent", shard, founder, own] => {
                     drop(views.consents.insert(hex(shard)?, (node(founder)?, slots(own)?)))
+                }
+                ["restart", reach, is_proven] => {
+                    restart =
+                        Some(Restart { reach: optional(reach, progress)?, is_proven: flag(is_proven)? });
                 }
                 ["record", view, promised, ref vote @ ..] => {
                     let mut record =
@@ -266,6 +304,7 @@ impl NodeState {
                 _ => return None,
             }
         }
-        (views.records.len() <= MAX_SHARDS && views.shard.is_some() == views.own().is_some()).then_some(views)
+        (views.records.len() <= MAX_SHARDS && views.shard.is_some() == views.own().is_some())
+            .then_some((views, restart))
     }
 }

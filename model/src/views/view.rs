@@ -39,15 +39,44 @@ pub struct View {
     pub(crate) master: Member,
     pub(crate) replicas: Vec<Member>,
     pub(crate) voters: Vec<NodeId>,
-    /// The first voters, of this odd number or none, break a tie.
-    pub(crate) tie_breakers: usize,
+    pub(crate) masters: Masters,
+}
+
+/// The first voters of a view. Each has `weight` votes, and the greatest odd number of them break a tie.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(
+    feature = "serde",
+    derive(serde::Serialize, serde::Deserialize),
+    serde(from = "u16", into = "u16")
+)]
+pub(crate) struct Masters {
+    pub(super) count: usize,
+    pub(super) weight: usize,
+}
+
+impl Masters {
+    pub(super) const NONE: Self = Self { count: 0, weight: 1 };
+}
+
+/// A trace has both numbers in one, which is the count in the formats without weights.
+impl From<u16> for Masters {
+    fn from(stored: u16) -> Self {
+        let [count, further] = stored.to_le_bytes().map(usize::from);
+        Self { count, weight: further + 1 }
+    }
+}
+
+impl From<Masters> for u16 {
+    fn from(Masters { count, weight }: Masters) -> Self {
+        Self::from_le_bytes([count as u8, (weight - 1) as u8])
+    }
 }
 
 impl View {
     /// Returns a view whose only member is its only voter.
     pub(crate) fn alone(stamp: Stamp, epoch: Epoch, master: Member) -> Self {
         let voters = vec![master.node];
-        Self { stamp, epoch, is_last: false, master, replicas: Vec::new(), voters, tie_breakers: 0 }
+        Self { stamp, epoch, is_last: false, master, replicas: Vec::new(), voters, masters: Masters::NONE }
     }
 
     /// Its shard and its number.
@@ -70,13 +99,20 @@ impl View {
         self.members().any(|member| member.node == node)
     }
 
-    /// Whether the voters that pass a test are a quorum: more than half, or half with most of the tie-breakers.
-    /// Any two quorums share a voter. The tie-breakers are masters, so six nodes survive the loss of all replicas.
+    /// Returns the number of votes of each voter.
+    pub(super) fn votes(&self) -> impl Iterator<Item = usize> {
+        (0..self.voters.len()).map(|at| if at < self.masters.count { self.masters.weight } else { 1 })
+    }
+
+    /// Whether the voters that pass a test are a quorum: they have more than half of the votes, or half with most
+    /// of the tie-breakers. Any two quorums share a voter.
     pub(crate) fn is_quorum(&self, counts: impl Fn(&NodeId) -> bool) -> bool {
         let among = |first: usize| self.voters.iter().take(first).filter(|id| counts(id)).count();
-        let twice = 2 * among(usize::MAX);
-        twice > self.voters.len()
-            || twice == self.voters.len() && 2 * among(self.tie_breakers) > self.tie_breakers
+        let Masters { count, weight } = self.masters;
+        let twice = 2 * (among(usize::MAX) + (weight - 1) * among(count));
+        let all = self.voters.len() + (weight - 1) * count;
+        let tie_breakers = count.checked_sub(1).map_or(0, |it| it | 1);
+        twice > all || twice == all && 2 * among(tie_breakers) > tie_breakers
     }
 
     pub(super) fn is_well_formed(&self) -> bool {
@@ -85,7 +121,8 @@ impl View {
         self.stamp.number > 0
             && self.voters.len() <= MAX_VOTERS
             && nodes.len() <= MAX_MEMBERS
-            && self.tie_breakers <= self.voters.len()
+            && self.masters.count <= self.voters.len()
+            && (1..=MAX_VOTERS).contains(&self.masters.weight)
             && self.voters.iter().enumerate().all(is_new)
             && nodes.iter().enumerate().all(|(at, id)| self.voters.contains(id) && !nodes[..at].contains(id))
             && self.members().all(|member| member.copy != 0)
@@ -100,9 +137,12 @@ mod tests {
     fn any_two_quorums_share_a_voter() {
         for count in 1..=8_usize {
             let voters: Vec<NodeId> = (0..count as u128).map(NodeId::from_seed).collect();
-            for tie_breakers in 0..=count {
+            for masters in (0..=count).flat_map(|count| (1..=3).map(move |weight| Masters { count, weight }))
+            {
                 let alone = View::alone(Stamp::default(), Epoch::ZERO, Member { node: voters[0], copy: 1 });
-                let view = View { voters: voters.clone(), tie_breakers, ..alone };
+                let view = View { voters: voters.clone(), masters, ..alone };
+                assert_eq!(View::parse(&view.to_string().replace("0.0/", "0.1/")).unwrap().masters, masters);
+                assert_eq!(Masters::from(u16::from(masters)), masters);
                 let has = |set: u32, id: &NodeId| {
                     voters.iter().position(|it| it == id).is_some_and(|at| set >> at & 1 == 1)
                 };

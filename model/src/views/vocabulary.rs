@@ -1,7 +1,9 @@
 //! The inputs and effects of views, and the calls between nodes.
 
+use super::compare::Report;
 use super::view::{Member, Stamp, View};
 use crate::migration::JobName;
+use crate::types::files::Progress;
 use crate::types::id::NodeId;
 use crate::types::slot::SlotSet;
 
@@ -12,7 +14,7 @@ use crate::types::slot::SlotSet;
 pub enum Input {
     /// `cluster-linearizable` has this value.
     Wanted(bool),
-    /// The node has loaded its files, and made them durable. This comes before any other step.
+    /// The node has loaded its files, and made them durable. Only [`Self::Loaded`] comes before this.
     Started(super::Files),
     /// The append-only file has all data, and this new name beside it.
     Named(u64),
@@ -37,6 +39,15 @@ pub enum Input {
     AsksForOwners(bool),
     /// The answer to [`Effect::AwaitGate`].
     Passed(Ticket),
+    /// What the start has found at the end of the append-only file.
+    Loaded {
+        /// How far the file goes, if it says that.
+        reach: Option<Progress>,
+        /// Whether it has ended in the middle of a write.
+        is_cut: bool,
+    },
+    /// A peer has asked how far the data goes. It goes up to here.
+    Reaches(Progress),
 }
 
 impl Input {
@@ -140,4 +151,8 @@ pub enum Call {
     AskOwners(u64),
     /// The latest view that the sender knows of that shard, and the slots that other shards may have.
     Owners { of: Stamp, elsewhere: SlotSet },
+    /// The sender asks how far the data of the receiver goes.
+    AskReach,
+    /// The answer.
+    Reach(Report),
 }

@@ -14,6 +14,7 @@ use crate::pace::{CRON_MS, Millis};
 use crate::paxos::patience_ms;
 use crate::shard::durability::Log;
 use crate::state::{ManualFailover, NodeState};
+use crate::types::files::Progress;
 use crate::types::id::NodeId;
 
 /// An idle replica acknowledges once in this time.
@@ -53,6 +54,10 @@ pub struct Facts<'a> {
     pub log: (Log, u64),
     /// Whether each write has its fsync before it counts as written.
     pub syncs_each_write: bool,
+    /// Whether that would be so if the node were a master.
+    pub syncs_as_master: bool,
+    /// How far the data in memory goes.
+    pub reach: Progress,
     /// Whether nodes.conf has the state of the core.
     pub is_saved: bool,
     /// Whether this replica could not apply a write.
@@ -97,10 +102,30 @@ pub struct Watch {
 }
 
 impl Watch {
-    /// Whether the copy of a node needs a name now. The shell stores one beside the file, and gives [`Input::Named`].
+    /// Whether the copy of a node needs a name now. The shell stores one beside the file, if there is a file,
+    /// and gives [`Input::Named`].
     pub fn needs_name(core: &NodeState, facts: &Facts<'_>) -> bool {
-        let is_filed = facts.log.0.is_whole() && facts.log.0.before_dump.is_none() && !facts.is_replaced;
-        core.wants_views() && !core.has_named_copy() && is_filed
+        let log = &facts.log.0;
+        let is_filed = !log.is_on || log.is_whole() && log.before_dump.is_none();
+        core.wants_views() && !core.has_named_copy() && is_filed && !facts.is_replaced
+    }
+
+    /// Whether the shell has to make all writes durable before this input, and to give `Input::Boot(None)` if that
+    /// succeeds. So the master of each view keeps its name through a power failure, also in its first moment.
+    pub fn syncs_before(input: &Input, core: &NodeState, facts: &Facts<'_>) -> bool {
+        let has_boot_id = |views: &Views| views.boot.is_some() && !mistake!(views, StandsWithBootId);
+        matches!(input, Input::Stand(..))
+            && facts.syncs_as_master
+            && facts.log.0.is_whole()
+            && !core.is_master()
+            && core.views.as_deref().is_some_and(has_boot_id)
+    }
+
+    /// Returns the boot id that nodes.conf needs, if it has another one.
+    pub(crate) fn boot_change(core: &NodeState, facts: &Facts<'_>) -> Option<Input> {
+        // A member that has promised confirms nothing, and may be about to become the master.
+        let may_be_master = core.leads_view() || core.is_member() && core.is_choosing_view();
+        boot_change(core.views.as_deref()?, facts.syncs_as_master && may_be_master, facts)
     }
 
     /// Returns for how long a master holds messages before it closes their connections.
@@ -121,7 +146,8 @@ impl Watch {
     /// Returns the inputs that are due. The shell asks at each cron, and after each call.
     pub fn look(&mut self, core: &NodeState, config: &Config, facts: &Facts<'_>) -> Vec<Input> {
         let Some(views) = core.views.as_deref() else { return Vec::new() };
-        let mut inputs = Vec::from_iter(boot_change(views, facts));
+        let mut inputs = Vec::from_iter(Self::boot_change(core, facts));
+        inputs.extend(core.owes_report().then_some(Input::Reaches(facts.reach)));
         let seen = views.own().map_or_else(Default::default, |record| (record.view.stamp, record.promised));
         // After a standstill of my own, the answers of others are still in their sockets.
         let has_stood_still =
@@ -179,8 +205,11 @@ impl Watch {
         // The replies that wait for this replica leave before a manual failover deposes their master.
         self.asked_since = is_asked.then(|| self.asked_since.unwrap_or(facts.now));
         let has_waited = |since| facts.has_confirmed_all || facts.now - since >= CRON_MS / 2;
+        // Files that have had their fsync need no comparison, so they wait for it only for a while.
+        let gives_way = facts.now - self.since <= facts.node_timeout_ms
+            && core.members_ahead().any(|id| core.reaches(&id));
         let has_reason = self.asked_since.is_some_and(has_waited)
-            || is_gone(&view.master.node) && !config.replica_no_failover;
+            || is_gone(&view.master.node) && !config.replica_no_failover && !gives_way;
         let is_due = self.has_lasted(has_reason, delay, facts.now);
         let is_free = record.lead.is_none() && (record.promised == 0 || self.is_overdue(record, facts));
         let drops =
@@ -222,7 +251,12 @@ impl Watch {
         let is_due = if views.resignation.is_some() && !plan.is_last {
             // A restarted master can feed no replica without a dump, so it goes on alone if none takes over.
             plan.drops = view.replicas.iter().map(|member| member.node).collect();
-            let is_late = now - self.since > facts.node_timeout_ms || view.replicas.iter().all(has_resigned);
+            let stays_behind = |it: &Member| {
+                has_resigned(it)
+                    || core.never_stands(&it.node)
+                    || core.has_shorter_files(&it.node, view.stamp)
+            };
+            let is_late = now - self.since > facts.node_timeout_ms || view.replicas.iter().all(stays_behind);
             views.resignation == Some(Resignation::Restarted) && is_late
         } else {
             plan.drops = view
@@ -254,7 +288,11 @@ impl Watch {
 
     /// Resigns while my own files keep the gate shut. A disk that hangs reports no error.
     fn watch_own_files(&mut self, views: &Views, facts: &Facts<'_>) -> Option<Input> {
-        let (log, last_group) = facts.log;
+        // A node that confirms from memory waits for no file.
+        let (log, last_group) = match views.boot == Some(0) && has_no_file(&facts.log.0) {
+            true => (Log { is_listed: true, may_lack_writes: false, written: u64::MAX, ..facts.log.0 }, 0),
+            false => facts.log,
+        };
         let is_sound = log.is_whole() && facts.is_saved;
         self.own_file.take_if(|Awaited(group, _)| is_sound && log.written >= *group);
         if self.own_file.is_none() && !(is_sound && log.written >= last_group) {
@@ -303,7 +341,7 @@ impl Watch {
             let is_fit = follows && core.reaches(&member.node) && core.has_setting(&member.node);
             is_fit
                 && *offset >= self.offsets[0].0
-                && has_waited(&member.node)
+                && (has_waited(&member.node) || core.successor() == Some(member.node))
                 && !core.is_leaving(&member.node)
         };
         let feeds = facts.feeds.iter().filter(|it| it.is_online && it.silent_ms < BETWEEN_ACKS_MS + CRON_MS);
@@ -313,7 +351,9 @@ impl Watch {
         added.sort();
         added.dedup();
         added.truncate(MAX_MEMBERS - 1 - view.replicas.len());
-        if added.is_empty() || is_moving_slots(core) {
+        // A successor would stand before it has confirmed the replies that are held now.
+        let holds_replies = core.successor().is_some() && facts.gate.awaited_offset().is_some();
+        if added.is_empty() || is_moving_slots(core) || holds_replies {
             return Vec::new();
         }
         let next = core.with_voters(View { replicas: [&view.replicas[..], &added].concat(), ..view.clone() });
@@ -321,12 +361,17 @@ impl Watch {
         added.into_iter().filter(|_| has_voters).map(|member| member.node).collect()
     }
 
-    /// Whether nodes have come or gone, or other masters are to break a tie.
+    /// Whether nodes have come, have gone or have stayed FAIL, or the masters have changed.
     fn wants_voters(&mut self, core: &NodeState, view: &View, facts: &Facts<'_>) -> bool {
         let next = core.with_voters(view.clone());
         let is_better = next != *view && !is_moving_slots(core) && next.is_quorum(|id| core.reaches(id));
         let has_lost_voter = view.voters.iter().any(|id| core.peer(id).is_none());
-        self.has_lasted(is_better, if has_lost_voter { 0 } else { 2 * CRON_MS }, facts.now)
+        let delay = match view.voters.iter().any(|id| core.has_failed(id) && !next.voters.contains(id)) {
+            _ if has_lost_voter => 0,
+            true => facts.node_timeout_ms,
+            false => 2 * CRON_MS,
+        };
+        self.has_lasted(is_better, delay, facts.now)
     }
 }
 
@@ -337,7 +382,12 @@ fn member_patience(facts: &Facts<'_>) -> Millis {
 
 /// A promise stops the shard until the next view, so no node gives one for a ballot that it cannot win.
 fn may_win(core: &NodeState, view: &View, facts: &Facts<'_>) -> bool {
-    facts.is_saved && view.is_quorum(|id| core.reaches(id))
+    facts.is_saved && view.is_quorum(|id| core.reaches(id)) && !core.awaits_comparison()
+}
+
+/// Whether the append-only file is off, or has been turned on and waits for its first rewrite.
+pub(super) fn has_no_file(log: &Log) -> bool {
+    !log.is_on || !log.is_listed && !log.may_lack_writes
 }
 
 /// Returns the copy of a node that reads my stream, and the offset that it has confirmed.
@@ -364,14 +414,14 @@ fn ends_views(core: &NodeState, views: &Views, config: &Config) -> bool {
         && core.gives_full_copies()
 }
 
-/// Returns the boot id that nodes.conf needs, if it has another one.
-fn boot_change(views: &Views, facts: &Facts<'_>) -> Option<Input> {
+fn boot_change(views: &Views, will_sync: bool, facts: &Facts<'_>) -> Option<Input> {
     let log = &facts.log.0;
     let needed = match views.boot {
         _ if views.copy == 0 => None,
+        _ if !log.is_on => Some(0),
         // The system may have dropped what the failed fsync was to write.
         Some(_) if log.may_lack_writes => Some(0),
-        _ if !facts.syncs_each_write && log.is_whole() => Some(facts.boot),
+        _ if !facts.syncs_each_write && !will_sync && log.is_whole() => Some(facts.boot),
         _ if log.durable() >= Some(log.written) => None,
         boot => boot,
     };
@@ -394,6 +444,8 @@ mod tests {
                 boot: 7,
                 log: (log, 1),
                 syncs_each_write: false,
+                syncs_as_master: false,
+                reach: Progress::default(),
                 is_saved: true,
                 lacks_write: false,
                 is_replaced: false,
@@ -402,7 +454,7 @@ mod tests {
                 gate,
                 feeds: &[],
             };
-            boot_change(&views, &facts)
+            boot_change(&views, false, &facts)
         };
         assert_eq!([change(false), change(true)], [None, Some(Input::Boot(Some(0)))]);
     }

@@ -188,7 +188,9 @@ impl ClusterHook for Hook {
     fn live_replicas(&self) -> Vec<(NodeId, (String, u16))> {
         let cluster = self.node.borrow();
         let core = &cluster.core;
-        let live = core.peers().iter().filter(|peer| peer.master == Some(core.me()) && !peer.is_fail());
+        let unfit = slotproof_model::Flags::FAIL.with(slotproof_model::Flags::NOFAILOVER);
+        let live =
+            core.peers().iter().filter(|peer| peer.master == Some(core.me()) && !peer.flags.any(unfit));
         live.map(|peer| (peer.id, (peer.address.ip.to_string(), cluster.replication_port(&peer.address))))
             .collect()
     }

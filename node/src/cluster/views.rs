@@ -37,22 +37,12 @@ pub(super) struct Watching {
     next_naming: Millis,
 }
 
-/// Lets a start without the directives go on with the views that nodes.conf has.
+/// Lets a start without the directive go on with the views that nodes.conf has.
 pub(super) fn keep_settings(core: &NodeState, control: &mut Control) -> Result<(), StartError> {
-    // The setting has turned the file on, so it may have the only data although no directive names it.
-    let needs_file = core.has_named_copy() || control.has_named_aof();
     let config = &mut control.config;
     if core.wants_views() && !config.yes(key::CLUSTER_LINEARIZABLE) {
         config.put(key::CLUSTER_LINEARIZABLE, b"yes");
         control.log.notice("cluster-linearizable stays on, until CONFIG SET turns it off at all nodes.");
-    }
-    if needs_file && !config.yes(key::APPENDONLY) {
-        config.put(key::APPENDONLY, b"yes");
-        if !config.yes(key::CLUSTER_LINEARIZABLE) {
-            control.log.notice(
-                "The append-only file of cluster-linearizable stays on, until CONFIG SET appendonly no.",
-            );
-        }
     }
     config.refusal_of_views().map_or(Ok(()), |why| Err(StartError(why.into())))
 }
@@ -61,11 +51,18 @@ pub(super) fn keep_settings(core: &NodeState, control: &mut Control) -> Result<(
 pub(super) fn start(shared: &Shared, node: &Node, server: &mut Server<'_>) -> Result<(), String> {
     let mut cluster = node.borrow_mut();
     if cluster.core.has_named_copy() || cluster.core.shard_view().is_some() {
-        let (copy, are_old) = (server.loaded_name().unwrap_or(0), server.control.views.has_old_files);
-        cluster.view_input(server, Input::Started(Files { copy, boot: boot_number(), are_old }));
+        let (found, are_old) = (server.control.aof.naming, server.control.views.has_old_files);
+        cluster.view_input(server, Input::Loaded { reach: found.reach, is_cut: found.is_cut });
+        cluster
+            .view_input(server, Input::Started(Files { copy: found.loaded, boot: boot_number(), are_old }));
     }
     cluster.follow_setting(server)?;
     cluster.unsaved.as_deref().map_or(Ok(()), |why| Err(cannot_save(why)))?;
+    server
+        .control
+        .forget_loaded_copy()
+        .map_err(|e| format!("Can't change the name of my data files: {e}"))?;
+    cluster.name_copy(server);
     spawn_local(run(Rc::clone(shared), Rc::clone(node)));
     Ok(())
 }
@@ -124,9 +121,6 @@ impl Cluster {
     /// Tells the core the value of `cluster-linearizable`.
     pub(super) fn follow_setting(&mut self, server: &mut Server<'_>) -> Result<(), String> {
         let is_wanted = server.control.config.yes(key::CLUSTER_LINEARIZABLE);
-        if is_wanted && !server.require_aof() {
-            return Err("cluster-linearizable can't turn the append-only file on. Check server logs.".into());
-        }
         if is_wanted != self.core.wants_views() {
             self.view_input(server, Input::Wanted(is_wanted));
             server.control.views.wake.notify_one();
@@ -151,7 +145,7 @@ impl Cluster {
 
     /// Lets the next start know that no write is without its fsync.
     pub(super) fn end_views(&mut self, server: &mut Server<'_>) {
-        if self.core.has_named_copy() && server.make_aof_durable() {
+        if self.core.has_named_copy() && server.leave_named_files(self.core.name_of_copy()) {
             self.view_input(server, Input::Boot(None));
         }
     }
@@ -172,11 +166,14 @@ impl Cluster {
         // The stream must have all writes, because a ballot begins at its offset.
         server.hand_over();
         let feeds = feeds(server);
-        if Watch::needs_name(&self.core, &self.facts(server, &feeds)) && now >= self.watching.next_naming {
-            self.name_copy(server);
-        }
+        self.name_copy(server);
         let facts = self.facts(server, &feeds);
         for input in self.watching.watch.look(&self.core, &self.config, &facts) {
+            if Watch::syncs_before(&input, &self.core, &self.facts(server, &feeds))
+                && server.make_aof_durable()
+            {
+                self.view_input(server, Input::Boot(None));
+            }
             self.job_input(server, JobInput::View(input));
         }
     }
@@ -190,6 +187,8 @@ impl Cluster {
             boot: boot_number(),
             log: (control.aof.facts(), control.aof.last_group()),
             syncs_each_write: server.syncs_each_write(),
+            syncs_as_master: server.syncs_as_master(),
+            reach: server.progress(),
             is_saved: self.unsaved.is_none(),
             lacks_write: control.replication.lineage().lacks_write(),
             is_replaced: control.is_replacing_data(),
@@ -200,13 +199,19 @@ impl Cluster {
         }
     }
 
+    /// Names a new copy, or gives its name to an append-only file that has been turned on.
     fn name_copy(&mut self, server: &mut Server<'_>) {
-        let copy = (roll() as u64).max(1);
+        let copy = match self.core.name_of_copy() {
+            _ if self.now() < self.watching.next_naming => return,
+            0 if Watch::needs_name(&self.core, &self.facts(server, &[])) => (roll() as u64).max(1),
+            copy if copy != 0 && server.aof_lacks_name(copy) => copy,
+            _ => return,
+        };
         match server.name_aof(copy) {
             Ok(()) => self.view_input(server, Input::Named(copy)),
             Err(e) => self.log.warning(&format!("Can't store the name of the append-only file: {e}")),
         }
-        if !self.core.has_named_copy() {
+        if !self.core.has_named_copy() || server.aof_lacks_name(copy) {
             self.watching.next_naming = self.now() + NAMING_MS;
         }
     }

@@ -173,17 +173,8 @@ fn try_set(
 
 /// Makes the new values take effect.
 fn apply(call: &mut Call<'_>, changed: &[&'static str]) -> Result<(), (&'static str, String)> {
-    let (config, commit) = (&call.control.config, &call.control.commit);
-    let is_linearizable = config.yes(key::CLUSTER_LINEARIZABLE);
-    if let Some(why) = config.refusal_of_views() {
+    if let Some(why) = call.control.config.refusal_of_views() {
         return Err((key::CLUSTER_LINEARIZABLE.name, why.into()));
-    }
-    if changed.contains(&key::APPENDONLY.name)
-        && !config.yes(key::APPENDONLY)
-        && (is_linearizable || commit.gate.has_name())
-    {
-        let why = "A linearizable shard needs its append-only file. Set cluster-linearizable to no at all nodes first";
-        return Err((key::APPENDONLY.name, why.into()));
     }
     call.server().refresh();
     if changed.contains(&key::DIR.name) {

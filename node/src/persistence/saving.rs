@@ -504,6 +504,7 @@ impl Server<'_> {
             && running.progress.is_some()
         {
             self.control.note_saved_end();
+            self.control.aof.naming.saved_at_end = Some(running.changes);
         }
         self.answer_saved(running.waiting, is_saved);
         is_saved

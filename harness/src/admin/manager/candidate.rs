@@ -2,7 +2,7 @@
 
 use std::io;
 
-use slotproof_model::{Flags, Validity};
+use slotproof_model::{Flags, NodeId, Validity};
 
 use super::info::{Told, directive};
 use super::masterless::is_empty_target;
@@ -34,6 +34,10 @@ pub(crate) struct Candidate {
     pub(crate) replaces_slotless: bool,
     /// In a linearizable shard, whether it is a member. Only that counts there, and no vote of masters.
     pub(crate) is_member: Option<bool>,
+    /// Whether an agreed failover makes it one.
+    joins_for_failover: bool,
+    /// The voters of that shard, each with the number of its votes.
+    voters: Vec<(NodeId, usize)>,
 }
 
 impl Candidate {
@@ -57,6 +61,8 @@ impl Candidate {
             unknown: reading.info.as_ref().err().cloned(),
             replaces_slotless: reading.rules(peer)?.is_some_and(|rules| rules.slotless_masters_are_replaced),
             is_member: reading.is_linearizable().then(|| !reading.is_outside_view()),
+            joins_for_failover: reading.joins_for_failover(),
+            voters: reading.voters(),
         };
         if let Some(silent) = reading.unlinked_seconds() {
             match validity(peer)? {
@@ -82,7 +88,8 @@ impl Candidate {
             false => self.outdated.clone().filter(|_| self.is_member.is_none()),
         };
         let votes = || match self.is_member {
-            Some(true) => too_few_voters(survey, replica, start),
+            Some(true) => too_few_voters(survey, replica, start, &self.voters),
+            Some(false) if self.joins_for_failover && start == Start::Command => None,
             Some(false) => Some("it is no member of its shard, so it may lack acknowledged writes".into()),
             None => too_few_votes(survey, replica, start),
         };
@@ -143,10 +150,16 @@ pub(crate) fn too_few_votes(survey: &Survey, replica: &Member, start: Start) -> 
 }
 
 /// All nodes of a linearizable cluster vote. With exactly half of them, the masters decide.
-fn too_few_voters(survey: &Survey, replica: &Member, start: Start) -> Option<String> {
-    let left =
-        survey.members.iter().filter(|it| start == Start::Command || Some(it.id) != replica.master).count();
-    let all = survey.members.len() + survey.absent.len();
+fn too_few_voters(
+    survey: &Survey,
+    replica: &Member,
+    start: Start,
+    voters: &[(NodeId, usize)],
+) -> Option<String> {
+    let stays =
+        |id: &NodeId| survey.member(id).is_some() && (start == Start::Command || Some(*id) != replica.master);
+    let left: usize = voters.iter().filter(|(id, _)| stays(id)).map(|(_, votes)| votes).sum();
+    let all: usize = voters.iter().map(|(_, votes)| votes).sum();
     (2 * left < all || 2 * left == all && too_few_votes(survey, replica, start).is_some())
-        .then(|| format!("only {left} of {all} nodes would be left to vote"))
+        .then(|| format!("only {left} of {all} votes would be left"))
 }

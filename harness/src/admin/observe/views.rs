@@ -22,6 +22,19 @@ impl Reading {
         self.says("cluster_view_is_member", "0")
     }
 
+    /// Whether it is the replica of a pair, and becomes a member only for an agreed failover.
+    pub(crate) fn joins_for_failover(&self) -> bool {
+        self.says("cluster_view_joins_for_failover", "1")
+    }
+
+    /// Returns the voters of its view, each with the number of its votes.
+    pub(crate) fn voters(&self) -> Vec<(NodeId, usize)> {
+        let list = |name| self.field(name).into_iter().flat_map(|it| it.split(','));
+        let votes = list("cluster_view_votes").map(|it| it.parse::<u8>().map_or(1, usize::from));
+        let voters = list("cluster_view_voters").zip(votes.chain(std::iter::repeat(1)));
+        voters.filter_map(|(name, votes)| Some((NodeId::parse(name.as_bytes()).ok()?, votes))).collect()
+    }
+
     /// Whether it is known to lack the setting, or to be a server without it.
     pub(crate) fn lacks_linearizable(&self) -> bool {
         self.cluster.is_ok() && !self.says("cluster_view_is_wanted", "1")

@@ -12,7 +12,7 @@ use crate::admin::observe::{Link, Reading};
 const JOINING: Duration = Duration::from_secs(300);
 const BALLOTS: Duration = Duration::from_secs(10);
 
-/// Waits until a replica with a link is a member, if its shard is linearizable.
+/// Waits until a replica with a link is a member, if its shard is linearizable. That of a pair joins later.
 pub(super) fn await_member(
     console: &mut dyn Console,
     survey: &mut Survey,
@@ -21,6 +21,9 @@ pub(super) fn await_member(
     let (address, mut looks) = (survey.called(&replica), 0);
     let has_joined = within(JOINING, || {
         let reading = Reading::take(survey.peer(&replica)?)?;
+        if reading.joins_for_failover() {
+            return Ok(true);
+        }
         if let Some(what) = reading.view_waits_for().filter(|_| reading.is_outside_view()) {
             return Err(failed(format!(
                 "{address} cannot become a member of its shard, because it needs {what}"

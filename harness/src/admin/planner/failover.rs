@@ -85,8 +85,9 @@ impl Successor {
         let master = survey.member(&id);
         let votes = survey.member(&replica).and_then(|it| too_few_votes(survey, it, Start::Command));
         let votes = votes.filter(|_| !is_ballot).map(|why| format!("{why}. --takeover needs no votes"));
+        let joins = how == manager::Way::Agreed && reading.joins_for_failover();
         let obstacle = match how {
-            _ if is_ballot && reading.is_outside_view() => Some(
+            _ if is_ballot && reading.is_outside_view() && !joins => Some(
                 "it is no member of its shard, so it may lack acknowledged writes. Wait, or accept a loss with --takeover",
             ),
             _ if is_ballot && reading.says("cluster_view_stop", "no-quorum") => {

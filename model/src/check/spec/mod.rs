@@ -9,7 +9,7 @@
 //! | [`Part::small_model`] | Stateright explores all orders of a view for a small cluster, where each job also ends |
 //! | [`check_step`], [`RoleSearch`] | each step of a real node is a sequence of its actions |
 //!
-//! `views.spec` and `first.spec` are those of a linearizable shard ([`Part::of_views`]).
+//! `views.spec`, `first.spec` and `compare.spec` are those of a linearizable shard ([`Part::of_views`]).
 
 mod finite;
 mod ivy;

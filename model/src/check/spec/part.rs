@@ -128,14 +128,18 @@ const NO_CLUSTER: Cluster = Cluster {
     relies_on: None,
 };
 
-static OF_VIEWS: LazyLock<[Part; 2]> = LazyLock::new(|| {
-    [("views", include_str!("views.spec")), ("first", include_str!("first.spec"))].map(|(name, text)| {
-        Part::built_in(name, text, &View { keeps: |_| true, ends_before: None }, &NO_CLUSTER)
-    })
+static OF_VIEWS: LazyLock<[Part; 3]> = LazyLock::new(|| {
+    [
+        ("views", include_str!("views.spec")),
+        ("first", include_str!("first.spec")),
+        ("compare", include_str!("compare.spec")),
+    ]
+    .map(|(name, text)| Part::built_in(name, text, &View { keeps: |_| true, ends_before: None }, &NO_CLUSTER))
 });
 
 impl Part {
-    /// Returns what a solver has to prove of a linearizable shard: `views`, and `first` for its first view.
+    /// Returns what a solver has to prove of a linearizable shard: `views`, `first` for its first view, and
+    /// `compare` for its restarts.
     #[doc(hidden)]
     pub fn of_views() -> Vec<Self> {
         OF_VIEWS.to_vec()

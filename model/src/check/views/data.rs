@@ -3,10 +3,12 @@
 use super::cores::{Given, SLOT, Shared};
 use super::shell::Run;
 use super::state::{Entry, Held, Item, Node, is_prefix, value_of};
+use super::steps::Loss;
+use super::worlds::Syncs;
 use crate::input::{Input, Timer};
 use crate::migration::{Handover, JobInput};
 use crate::shard::commit::{CommitPoint, LeastReplicas, Requirement};
-use crate::views::{self, Confirmer, Files};
+use crate::views::{self, Confirmer, Files, View, Watch};
 
 impl Run<'_> {
     pub(super) fn append(&mut self, n: usize, entry: Entry) {
@@ -17,8 +19,7 @@ impl Run<'_> {
     /// Lets the gate of a master advance, and a replica acknowledge what is new.
     pub(super) fn pass_on(&mut self, n: usize) {
         let node = self.s.node(n);
-        let (log, group, offset) =
-            (node.log(self.setting.world.syncs_always), node.last_group(), node.offset());
+        let (log, group, offset) = (node.log(self.setting.world.syncs), node.last_group(), node.offset());
         node.gate.advance(&log, LeastReplicas { count: 0, max_lag_s: 0 });
         if let Some(master) = node.reads
             && node.confirmer.advance(&node.gate, &log, group, offset)
@@ -60,7 +61,7 @@ impl Run<'_> {
 
     /// Returns the first reply of a node that may leave.
     pub(super) fn free_reply(&self, node: &Node) -> Option<usize> {
-        let point = CommitPoint::new(&node.log(self.setting.world.syncs_always), node.gate.passed(), false);
+        let point = CommitPoint::new(&node.log(self.setting.world.syncs), node.gate.passed(), false);
         node.held.iter().position(|held| point.meets(&held.needs))
     }
 
@@ -88,10 +89,21 @@ impl Run<'_> {
     pub(super) fn write_file(&mut self, n: usize) {
         let node = self.s.node(n);
         node.written = node.last_group();
-        if core::mem::take(&mut node.is_rewriting) || self.setting.world.syncs_always {
+        if core::mem::take(&mut node.is_rewriting) || node.syncs_each_write(self.setting.world.syncs) {
             node.synced = node.written;
         }
         self.pass_on(n);
+    }
+
+    /// Gives a node an input of its watch, after the fsync that this may need.
+    pub(super) fn give_from_watch(&mut self, n: usize, input: views::Input) {
+        let node = &self.s.nodes[n];
+        if Watch::syncs_before(&input, &node.core, &self.facts(node, &[])) {
+            let node = self.s.node(n);
+            (node.written, node.synced) = (node.last_group(), node.last_group());
+            self.give_view(n, views::Input::Boot(None));
+        }
+        self.give_view(n, input);
     }
 
     /// Returns the master that would feed a replica, and whether its stream could continue.
@@ -127,7 +139,7 @@ impl Run<'_> {
         let Node { stream, history, core, .. } = &*self.s.nodes[master].clone();
         let node = self.s.node(n);
         (node.stream, node.history) = (stream.clone(), *history);
-        (node.written, node.synced, node.is_rewriting, node.losses) = (0, 0, true, losses);
+        (node.written, node.synced, node.is_rewriting, node.losses) = (0, 0, node.has_file, losses);
         self.lose_data(n);
         self.give_job(n, JobInput::Loaded(core.job_notices()));
         self.read_stream_of(n, master);
@@ -173,15 +185,17 @@ impl Run<'_> {
     }
 
     /// Restarts a node from its files. No stream continues after that.
-    pub(super) fn restart(&mut self, n: usize, loses_power: bool) {
+    pub(super) fn restart(&mut self, n: usize, loss: Loss) {
         self.end_process(n);
-        let (history, name) = (self.s.used.crashes + self.s.used.power_failures, self.s.name_of_data(n));
+        let used = self.s.used;
+        let (history, name) = (used.crashes + used.power_failures + used.cuts, self.s.name_of_data(n));
         let node = self.s.node(n);
-        let groups = if loses_power { node.synced } else { node.written };
+        let groups = if loss == Loss::None { node.written } else { node.synced };
         let (losses, is_whole) = (node.losses, groups >= node.kept() && !node.is_rewriting);
         node.stream = node.stream_of(groups).to_vec();
         (node.written, node.synced, node.is_rewriting) = (node.last_group(), node.last_group(), false);
-        (node.history, node.boot) = (history, node.boot + u32::from(loses_power));
+        (node.history, node.boot) = (history, node.boot + u32::from(loss == Loss::Power));
+        let loaded = views::Input::Loaded { reach: Some(node.reach()), is_cut: loss == Loss::Torn };
         let (files, mut imports) = (Files { copy: name, boot: node.boot, are_old: false }, Vec::new());
         for entry in &node.stream {
             if let Entry::Notice(notice) = entry {
@@ -190,8 +204,10 @@ impl Run<'_> {
         }
         let (before, proof) = (node.core.clone(), self.s.proof.take());
         self.give(n, &Shared::new(Given::Restart), None);
+        self.give_view(n, loaded);
         self.give_view(n, views::Input::Started(files));
-        let has_lost = !is_whole || self.s.nodes[n].losses > losses;
+        let has_lost =
+            !is_whole && matches!(loss, Loss::None | Loss::Power) || self.s.nodes[n].losses > losses;
         (self.s.proof, self.s.node(n).losses) = (proof, losses);
         self.refine_core(n, &before, &Given::Restart);
         match has_lost {
@@ -218,10 +234,16 @@ impl Run<'_> {
     pub(super) fn judge_copies(&mut self) {
         let nodes = &self.s.nodes;
         let views = || nodes.iter().filter_map(|node| node.core.shard_view());
-        let lacks_write = |node: &Node| {
+        let latest = |node: &Node| {
             let shard = node.core.shard_view().map(|view| view.stamp().shard);
-            let latest = views().filter(|it| Some(it.stamp().shard) == shard).max_by_key(|it| it.stamp());
-            latest.is_some_and(|view| view.members().any(|member| member == node.core.own_copy()))
+            views().filter(|it| Some(it.stamp().shard) == shard).max_by_key(|it| it.stamp())
+        };
+        // Without the setting, a master gives the name up by itself.
+        let masters_sync = self.setting.world.syncs == Syncs::Masters && nodes[0].core.wants_views();
+        let has_master = |view: &View| nodes.iter().any(|it| it.core.own_copy() == view.master);
+        let lacks_write = |node: &Node| {
+            latest(node).is_some_and(|view| view.members().any(|member| member == node.core.own_copy()))
+                && !(node.core.is_unproven() && self.s.used.cuts > 0)
                 && node.core.copy_has(SLOT)
                 && !node.core.handovers().iter().any(Handover::is_open)
                 && !is_prefix(self.s.longest, value_of(node.stream_of(node.kept())))
@@ -242,6 +264,8 @@ impl Run<'_> {
             self.s.fail("the files of a member that has the slot lack an answered write");
         } else if nodes.iter().any(|node| shows_old_data(node)) {
             self.s.fail("a replica that knows the latest view shows data that lacks an answered write");
+        } else if masters_sync && !latest(&nodes[0]).is_none_or(has_master) {
+            self.s.fail("a master that syncs each write has lost the name of its copy");
         } else if has_view
             && nodes
                 .iter()

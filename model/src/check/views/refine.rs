@@ -36,7 +36,8 @@ impl Refinement {
         let (limits, nodes) = (world.limits, world.nodes.len());
         let ballots = usize::from(limits.ballots);
         // A restart or a ballot can cost a replica its data too.
-        let losses = usize::from(2 * (limits.crashes + limits.power_failures) + limits.dumps) + ballots;
+        let losses =
+            usize::from(2 * (limits.crashes + limits.power_failures + limits.cuts) + limits.dumps) + ballots;
         let sizes = [
             nodes,
             nodes * (1 + losses),

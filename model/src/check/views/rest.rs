@@ -2,8 +2,9 @@
 
 use super::cores::SLOT;
 use super::shell::Run;
-use super::state::{Content, Stall, is_prefix};
+use super::state::{Content, Node, Stall, is_prefix};
 use super::steps::Step;
+use super::worlds::Syncs;
 use crate::input::{Input, Timer};
 use crate::migration::{Handover, JobInput};
 use crate::pace::{CRON_MS, Millis};
@@ -23,7 +24,8 @@ impl Run<'_> {
     /// Ends all faults and loses all that is on the bus. Then `failed` fails permanently, and time passes.
     ///
     /// The slot must be served again, and each replica must become a member. The only excuse is a view without a
-    /// member or a quorum that runs, after a failure or a power failure. Then a node must say so.
+    /// member or a quorum that runs, after a failure or a power failure, or a restarted member
+    /// that can't compare its files with a failed one. Then a node must say so.
     /// Returns whether it has needed none.
     pub(super) fn rest(&mut self, failed: Option<usize>) -> bool {
         (self.s.proof, self.has_bus) = (None, true);
@@ -35,6 +37,19 @@ impl Run<'_> {
             "the cluster does not recover",
         );
         !self.has_stopped_rightly() && (0..self.s.nodes.len()).all(|n| !self.has_excuse(n))
+    }
+
+    /// Lets time pass until all masters together are a quorum of the first shard, if there are several.
+    pub(super) fn await_weights(&mut self) {
+        let has_weights = |run: &mut Self| {
+            let core = &run.s.nodes[0].core;
+            let is_master = |id: &NodeId| core.peer(id).is_some_and(|it| it.is_voting());
+            run.setting.ids.iter().filter(|id| is_master(id)).count() < 2
+                || core.shard_view().is_some_and(|view| view.is_quorum(is_master))
+        };
+        if !has_weights(self) {
+            self.let_time_pass(has_weights, "all masters together are no quorum");
+        }
     }
 
     /// Turns the setting off at all nodes of a cluster at rest. Each must return to the ordinary rules.
@@ -88,27 +103,36 @@ impl Run<'_> {
                 self.give_job(n, JobInput::Overdue(job));
             }
         }
-        let (node, syncs_each_write) = (self.s.nodes[n].clone(), self.setting.world.syncs_always);
+        let node = self.s.nodes[n].clone();
         let readers = self.s.nodes.iter().filter(|it| it.reads == Some(n));
         let feeds =
             Vec::from_iter(readers.map(|it| Feed { node: it.core.me(), is_online: true, silent_ms: 0 }));
-        let facts = Facts {
-            now: NODE_TIMEOUT_MS + cron * CRON_MS,
+        let (now, random) = (NODE_TIMEOUT_MS + cron * CRON_MS, 1000 + 157 * n as u64);
+        let facts = Facts { now, random, ..self.facts(&node, &feeds) };
+        for input in watch.look(&node.core, &self.setting.cores.config, &facts) {
+            self.give_from_watch(n, input);
+        }
+    }
+
+    /// Returns what the shell of a node knows, except for the time.
+    pub(super) fn facts<'a>(&self, node: &'a Node, feeds: &'a [Feed]) -> Facts<'a> {
+        let syncs = self.setting.world.syncs;
+        Facts {
+            now: 0,
             node_timeout_ms: NODE_TIMEOUT_MS,
-            random: 1000 + 157 * n as u64,
+            random: 0,
             boot: node.boot,
-            log: (node.log(syncs_each_write), node.last_group()),
-            syncs_each_write,
+            log: (node.log(syncs), node.last_group()),
+            syncs_each_write: node.syncs_each_write(syncs),
+            syncs_as_master: syncs != Syncs::None,
+            reach: node.reach(),
             is_saved: true,
             lacks_write: false,
             is_replaced: false,
             offset: node.offset(),
             has_confirmed_all: true,
             gate: &node.gate,
-            feeds: &feeds,
-        };
-        for input in watch.look(&node.core, &self.setting.cores.config, &facts) {
-            self.give_view(n, input);
+            feeds,
         }
     }
 
@@ -148,7 +172,16 @@ impl Run<'_> {
         let (core, s) = (&self.s.nodes[n].core, &self.s);
         let Some(view) = core.shard_view() else { return false };
         let copies = || view.members().filter(|it| s.nodes.iter().any(|node| node.core.own_copy() == *it));
+        let awaits_failed = |it: &usize| {
+            s.runs(*it) && matches!(s.nodes[*it].core.stop(), Some(Stop::Unproven(id)) if !self.runs(id))
+        };
         match core.stop() {
+            _ if (0..s.nodes.len())
+                .filter(|it| self.setting.world.are_mates(n, *it))
+                .any(|it| awaits_failed(&it)) =>
+            {
+                true
+            }
             Some(Stop::NoMember(_)) => copies().count() == 0 && s.used.power_failures > 0,
             Some(Stop::MemberDown(_)) => copies().all(|it| !self.runs(it.node)) && !s.stalls.is_empty(),
             Some(Stop::NoQuorum) => !view.is_quorum(|id| self.runs(*id)),

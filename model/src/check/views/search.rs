@@ -175,7 +175,10 @@ impl Search {
         }
         match world.start {
             Start::Ordinary => run.finish_steps(),
-            Start::Ready | Start::Clean | Start::Alone => _ = run.rest(None),
+            _ => {
+                run.rest(None);
+                run.await_weights();
+            }
         }
         run.has_bus = false;
         for n in 0..run.s.nodes.len() {
@@ -185,6 +188,7 @@ impl Search {
                     node.synced = node.written;
                     run.give_view(n, views::Input::Boot(None));
                 }
+                Start::Fileless => run.s.node(n).has_file = false,
                 Start::Alone if n == 0 => {
                     let drops = setting.ids[1..].to_vec();
                     run.take(Step::Stand(0, views::Plan { drops, ..Default::default() }));
@@ -212,7 +216,11 @@ impl Search {
         let (world, nodes) = (&self.setting.world, || s.nodes.iter().enumerate());
         let has_moved = || nodes().any(|(n, node)| node.serves && !world.are_mates(0, n));
         let has_answered = s.longest > 1 || world.limits.requests == 0;
-        if has_answered && (world.limits.moves == 0 || has_moved()) && s.nodes[0].core.shard_view().is_some()
+        let has_failed_over = world.limits.failovers == 0 || s.nodes[1].serves;
+        if has_answered
+            && has_failed_over
+            && (world.limits.moves == 0 || has_moved())
+            && s.nodes[0].core.shard_view().is_some()
         {
             self.has_succeeded.store(true, Relaxed);
         }

@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use super::cores::{Given, Shared};
 use super::refine::Proof;
-use super::worlds::Counts;
+use super::worlds::{Counts, Syncs};
 use crate::migration::{JobName, Message, Notice};
 use crate::shard::commit::Requirement;
 use crate::shard::durability::Log;
 use crate::state::NodeState;
+use crate::types::files::Progress;
 use crate::views::{Confirmation, Confirmer, Gate, Ticket};
 
 /// The value of the key: the numbers of its writes, each in four bits. Each reply shows it whole.
@@ -75,6 +76,8 @@ pub(super) struct Node {
     pub(super) synced: u64,
     /// Whether its files lack the dump that it has loaded.
     pub(super) is_rewriting: bool,
+    /// Whether its file gets writes. One that gets none stays, with its name.
+    pub(super) has_file: bool,
     pub(super) held: Vec<Held>,
     /// The reads that wait for the next mark.
     pub(super) unmarked: u16,
@@ -102,6 +105,7 @@ impl Node {
             written: groups,
             synced: groups,
             is_rewriting: false,
+            has_file: true,
             held: Vec::new(),
             unmarked: 0,
             tickets: Vec::new(),
@@ -125,7 +129,15 @@ impl Node {
     }
 
     pub(super) fn has_filed_all(&self) -> bool {
-        !self.is_rewriting && self.written == self.last_group()
+        !self.has_file || !self.is_rewriting && self.written == self.last_group()
+    }
+
+    pub(super) fn reach(&self) -> Progress {
+        Progress { history: 0, offset: self.last_group() }
+    }
+
+    pub(super) fn syncs_each_write(&self, syncs: Syncs) -> bool {
+        syncs == Syncs::All || syncs == Syncs::Masters && self.core.is_master()
     }
 
     /// Returns what a start loads if the files have this many groups.
@@ -137,12 +149,17 @@ impl Node {
 
     /// Returns the last group that its copy keeps for as long as it has its name.
     pub(super) fn kept(&self) -> u64 {
-        if self.core.has_boot_id() { self.written } else { self.synced }
+        match self.core.has_boot_id() {
+            _ if self.core.is_volatile() && !self.has_file => self.last_group(),
+            true => self.written,
+            false => self.synced,
+        }
     }
 
-    pub(super) fn log(&self, syncs_always: bool) -> Log {
+    pub(super) fn log(&self, syncs: Syncs) -> Log {
+        let (syncs_always, is_on) = (self.syncs_each_write(syncs), self.has_file);
         let (written, synced, before_dump) = (self.written, self.synced, self.is_rewriting.then_some(0));
-        Log { is_on: true, is_listed: true, syncs_always, written, synced, before_dump, ..Log::default() }
+        Log { is_on, is_listed: is_on, syncs_always, written, synced, before_dump, ..Log::default() }
     }
 }
 

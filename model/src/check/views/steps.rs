@@ -8,7 +8,19 @@ use crate::input::{Dice, Input, Timer};
 use crate::migration::{Export, Job, JobCommand, JobInput, JobName, Wait};
 use crate::protocol::command::{Command, Failover};
 use crate::types::slot::SlotSet;
-use crate::views::{self, Member, Plan};
+use crate::views::{self, Member, Plan, Watch};
+
+/// What a restart costs the files of a node.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum Loss {
+    None,
+    /// The writes without fsync, and the boot id changes.
+    Power,
+    /// These writes, with the same boot id. The start finds the beginning of one.
+    Torn,
+    /// These writes, and nothing shows it.
+    Silent,
+}
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Step {
@@ -16,7 +28,8 @@ pub(super) enum Step {
     Mark(usize),
     Pass(usize),
     Name(usize),
-    SaveBootId(usize),
+    SaveBootId(usize, views::Input),
+    Report(usize, usize),
     Proceed(usize, JobName),
     File(usize),
     Continue(usize, usize),
@@ -29,7 +42,7 @@ pub(super) enum Step {
     Stand(usize, Plan),
     CaughtUp(usize, Member, i64),
     Impatient(usize),
-    Restart(usize, bool),
+    Restart(usize, Loss),
     Overflow(usize, usize),
     Stall(usize, Stall),
     Heal(usize, Stall),
@@ -38,6 +51,7 @@ pub(super) enum Step {
     Heartbeats(usize),
     Tend(usize),
     Force(usize),
+    Failover(usize),
 }
 
 impl Run<'_> {
@@ -53,15 +67,22 @@ impl Run<'_> {
                 Kind::Marks,
                 Step::Pass(n),
             );
-            add(has_files && !node.has_filed_all(), Kind::Files, Step::File(n));
+            let lacks_fsync = node.syncs_each_write(self.setting.world.syncs) && node.synced < node.written;
+            add(has_files && (!node.has_filed_all() || lacks_fsync), Kind::Files, Step::File(n));
             add(
                 has_files && core.wants_views() && !core.has_named_copy() && !node.is_rewriting,
                 Kind::Names,
                 Step::Name(n),
             );
-            let needs_boot_id =
-                core.has_named_copy() && !core.has_boot_id() && !self.setting.world.syncs_always;
-            add(has_files && needs_boot_id, Kind::Names, Step::SaveBootId(n));
+            if let Some(input) = Watch::boot_change(core, &self.facts(node, &[])) {
+                add(has_files, Kind::Names, Step::SaveBootId(n, input));
+            }
+            // With a bus the real calls do this.
+            for (m, other) in s.nodes.iter().enumerate().filter(|_| core.is_unproven() && !self.has_bus) {
+                let is_asked =
+                    other.core.shard_view().is_some_and(|it| core.lacks_report(other.core.me(), it));
+                add(is_asked && s.are_connected(n, m), Kind::Calls, Step::Report(m, n));
+            }
             let is_over = |job: &Job| match job.waits_for() {
                 Some(Wait::Durable | Wait::CaughtUp) => node.has_filed_all(),
                 wait => wait.is_some(),
@@ -121,8 +142,14 @@ impl Run<'_> {
                 }
             }
             add(!core.awaited_copies().is_empty(), Step::Impatient(n));
-            add(has(|it| it.crashes), Step::Restart(n, false));
-            add(has_data && has(|it| it.power_failures), Step::Restart(n, true));
+            add(has(|it| it.crashes), Step::Restart(n, Loss::None));
+            add(has_data && has(|it| it.power_failures), Step::Restart(n, Loss::Power));
+            if has_data && has(|it| it.cuts) {
+                // Nothing can show such a loss to a node that is the only member, or has proposed that.
+                let is_shared = core.shard_view().is_some_and(|it| it.members().count() > 1);
+                add(is_shared && !core.is_choosing_view(), Step::Restart(n, Loss::Silent));
+                add(true, Step::Restart(n, Loss::Torn));
+            }
             if let Some((m, true)) = self.source_of(n).filter(|_| has(|it| it.dumps)) {
                 add(s.are_connected(n, m) && self.may_feed(m, n, true), Step::Overflow(n, m));
             }
@@ -146,6 +173,7 @@ impl Run<'_> {
             add(has_data && has(|it| it.heartbeats), Step::Heartbeats(n));
             add(has_data && core.is_master() && has(|it| it.attempts), Step::Tend(n));
             add(has_data && !core.is_master() && has(|it| it.elections), Step::Force(n));
+            add(has_data && !core.is_master() && has(|it| it.failovers), Step::Failover(n));
         }
         free
     }
@@ -177,7 +205,12 @@ impl Run<'_> {
                 node.synced = node.written;
                 self.give_view(n, views::Input::Named(self.s.name_of_data(n)));
             }
-            Step::SaveBootId(n) => self.give_view(n, views::Input::Boot(Some(self.s.nodes[n].boot))),
+            Step::SaveBootId(n, input) => self.give_view(n, input),
+            Step::Report(from, to) => {
+                let node = &self.s.nodes[from];
+                let call = views::Call::Reach(node.core.report(Some(node.reach())));
+                self.give_view(to, views::Input::Called(self.setting.ids[from], call));
+            }
             Step::Proceed(n, job) => {
                 if self.s.nodes[n].core.job(&job).and_then(Job::waits_for) == Some(Wait::Durable) {
                     let node = self.s.node(n);
@@ -205,13 +238,17 @@ impl Run<'_> {
             }
             Step::Stand(n, plan) => {
                 used.ballots += 1;
-                self.give_view(n, views::Input::Stand(plan, self.s.nodes[n].offset()));
+                self.give_from_watch(n, views::Input::Stand(plan, self.s.nodes[n].offset()));
             }
             Step::CaughtUp(n, member, offset) => self.give_view(n, views::Input::CaughtUp(member, offset)),
             Step::Impatient(n) => self.give_view(n, views::Input::Impatient),
-            Step::Restart(n, loses_power) => {
-                *if loses_power { &mut used.power_failures } else { &mut used.crashes } += 1;
-                self.restart(n, loses_power);
+            Step::Restart(n, loss) => {
+                *match loss {
+                    Loss::None => &mut used.crashes,
+                    Loss::Power => &mut used.power_failures,
+                    Loss::Torn | Loss::Silent => &mut used.cuts,
+                } += 1;
+                self.restart(n, loss);
             }
             Step::Overflow(n, master) => {
                 used.dumps += 1;
@@ -249,6 +286,14 @@ impl Run<'_> {
                 );
                 self.give_bus(n, Input::Timer(Timer::ElectionDelay));
             }
+            Step::Failover(n) => {
+                used.failovers += 1;
+                // Its request is the one message of the bus that matters here.
+                let had_bus = core::mem::replace(&mut self.has_bus, true);
+                let command = Command::Failover(Failover::Agreed { connected: true });
+                self.give_bus(n, Input::Command { command, dice: Dice::Least });
+                self.has_bus = had_bus;
+            }
         }
         self.drop_old_calls();
         self.judge_copies();
@@ -283,7 +328,8 @@ impl Run<'_> {
             Step::Mark(n) => format!("{} writes a mark", name(n)),
             Step::Pass(n) => format!("the core of {} hears that its mark has passed", name(n)),
             Step::Name(n) => format!("{} names its copy", name(n)),
-            Step::SaveBootId(n) => format!("{} saves its boot id", name(n)),
+            Step::SaveBootId(n, _) => format!("{} saves or removes its boot id", name(n)),
+            Step::Report(m, n) => format!("{} tells {} how far its data goes", name(m), name(n)),
             Step::Proceed(n, _) => format!("the hand-over goes on at {}", name(n)),
             Step::File(n) => format!("{} writes its file", name(n)),
             Step::Continue(n, m) => format!("{} continues the stream of {}", name(n), name(m)),
@@ -304,8 +350,12 @@ impl Run<'_> {
                 format!("{} looks whether {} has caught up", name(n), names(&[it.node]))
             }
             Step::Impatient(n) => format!("{} waits for no further copy", name(n)),
-            Step::Restart(n, false) => format!("{} crashes and starts", name(n)),
-            Step::Restart(n, true) => format!("{} loses its power and starts", name(n)),
+            Step::Restart(n, Loss::None) => format!("{} crashes and starts", name(n)),
+            Step::Restart(n, Loss::Torn) => format!("{} crashes, and starts from a cut file", name(n)),
+            Step::Restart(n, Loss::Silent) => {
+                format!("{} crashes, and starts without its last writes", name(n))
+            }
+            Step::Restart(n, Loss::Power) => format!("{} loses its power and starts", name(n)),
             Step::Stall(n, Stall::Process) => format!("{} fails permanently", name(n)),
             Step::Stall(n, stall) => format!("{stall:?} of {} stalls", name(n)),
             Step::Heal(n, stall) => format!("{stall:?} of {} works again", name(n)),
@@ -314,6 +364,7 @@ impl Run<'_> {
             Step::Heartbeats(n) => format!("{} sends heartbeats", name(n)),
             Step::Tend(n) => format!("{} asks for a first view", name(n)),
             Step::Force(n) => format!("{} gets CLUSTER FAILOVER FORCE", name(n)),
+            Step::Failover(n) => format!("{} gets CLUSTER FAILOVER", name(n)),
         }
     }
 }

@@ -2,13 +2,14 @@
 
 use super::state::Stall;
 use super::worlds::Kind::{self, Acks, Calls, Files, Links, Marks, Names, Streams};
-use super::worlds::{Counts, Order, Start, ViewWorld};
+use super::worlds::{Counts, Order, Start, Syncs, ViewWorld};
 
 const NONE: Counts = Counts {
     requests: 0,
     ballots: 0,
     crashes: 0,
     power_failures: 0,
+    cuts: 0,
     dumps: 0,
     stalls: 0,
     moves: 0,
@@ -16,6 +17,7 @@ const NONE: Counts = Counts {
     heartbeats: 0,
     attempts: 0,
     elections: 0,
+    failovers: 0,
 };
 const ALL_BUT_CALLS: &[Kind] = &[Marks, Names, Files, Links, Streams, Acks];
 const ALL_BUT_DATA: &[Kind] = &[Marks, Names, Files, Links, Acks, Calls];
@@ -29,7 +31,7 @@ const PAIR: ViewWorld = ViewWorld {
     stalls: &[],
     instant: &[],
     order: Order::Any,
-    syncs_always: false,
+    syncs: Syncs::None,
     has_bus: false,
     rests: false,
     is_compared: false,
@@ -85,6 +87,22 @@ pub(super) const WORLDS: &[ViewWorld] = &[
         ..PAIR
     },
     ViewWorld {
+        name: "weights",
+        nodes: "AaaBb",
+        limits: Counts { ballots: 1, ..NONE },
+        instant: ALL_BUT_CALLS,
+        is_compared: true,
+        ..PAIR
+    },
+    ViewWorld {
+        name: "two-nodes",
+        nodes: "Aa",
+        limits: Counts { requests: 1, ballots: 2, failovers: 1, ..NONE },
+        instant: &[Names, Files],
+        is_compared: true,
+        ..PAIR
+    },
+    ViewWorld {
         name: "three-members",
         nodes: "AaaW",
         limits: Counts { requests: 1, ballots: 1, ..NONE },
@@ -125,7 +143,36 @@ pub(super) const WORLDS: &[ViewWorld] = &[
         name: "power-with-fsync",
         limits: Counts { requests: 1, ballots: 1, power_failures: 1, ..NONE },
         instant: &[Calls],
-        syncs_always: true,
+        syncs: Syncs::All,
+        is_compared: true,
+        ..PAIR
+    },
+    ViewWorld {
+        name: "master-syncs",
+        limits: Counts { requests: 1, ballots: 1, power_failures: 2, ..NONE },
+        instant: &[Calls, Links],
+        syncs: Syncs::Masters,
+        is_compared: true,
+        ..PAIR
+    },
+    ViewWorld {
+        name: "power-failover-power",
+        limits: Counts { requests: 1, ballots: 2, power_failures: 3, ..NONE },
+        instant: &[Marks, Names, Files, Links, Streams, Acks, Calls],
+        syncs: Syncs::Masters,
+        ..PAIR
+    },
+    ViewWorld {
+        name: "cut",
+        limits: Counts { requests: 1, ballots: 1, crashes: 1, cuts: 1, ..NONE },
+        instant: &[Marks, Names, Links, Acks, Calls],
+        ..PAIR
+    },
+    ViewWorld {
+        name: "memory",
+        limits: Counts { requests: 1, ballots: 1, crashes: 1, ..NONE },
+        instant: &[Calls, Links],
+        start: Start::Fileless,
         is_compared: true,
         ..PAIR
     },
@@ -224,6 +271,15 @@ pub(super) const WALKS: &[ViewWorld] = &[
         stalls: &[Stall::Network, Stall::Stream, Stall::Files],
         has_bus: true,
         is_compared: true,
+        ..PAIR
+    },
+    ViewWorld {
+        name: "walk-power",
+        nodes: "AaaW",
+        limits: Counts { requests: 4, ballots: 4, crashes: 2, power_failures: 4, stalls: 2, ..NONE },
+        stalls: &[Stall::Network, Stall::Stream, Stall::Files],
+        syncs: Syncs::Masters,
+        has_bus: true,
         ..PAIR
     },
     ViewWorld {

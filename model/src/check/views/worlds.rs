@@ -11,6 +11,8 @@ pub(super) struct Counts {
     pub(super) ballots: u8,
     pub(super) crashes: u8,
     pub(super) power_failures: u8,
+    /// Restarts with the same boot id that have lost the writes without fsync.
+    pub(super) cuts: u8,
     /// Dumps for a replica whose stream could continue.
     pub(super) dumps: u8,
     pub(super) stalls: u8,
@@ -22,6 +24,8 @@ pub(super) struct Counts {
     pub(super) attempts: u8,
     /// By the ordinary rules.
     pub(super) elections: u8,
+    /// By CLUSTER FAILOVER.
+    pub(super) failovers: u8,
 }
 
 /// The kinds of steps that happen by themselves.
@@ -51,10 +55,20 @@ pub(super) enum Start {
     Ready,
     /// Also, no node has saved its boot id.
     Clean,
+    /// Each replica is a member, and all nodes have just turned their files off.
+    Fileless,
     /// The first master has dropped its replicas.
     Alone,
     /// All nodes have the setting, and none has a view.
     Ordinary,
+}
+
+/// The nodes that sync each write.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum Syncs {
+    None,
+    Masters,
+    All,
 }
 
 /// A small linearizable cluster with one key, and what may happen to it.
@@ -70,7 +84,7 @@ pub struct ViewWorld {
     /// The kinds of steps that take no time.
     pub(super) instant: &'static [Kind],
     pub(super) order: Order,
-    pub(super) syncs_always: bool,
+    pub(super) syncs: Syncs,
     pub(super) has_bus: bool,
     /// Whether the cluster must recover from each state.
     pub(super) rests: bool,
@@ -113,6 +127,7 @@ impl ViewWorld {
             ballots,
             crashes,
             power_failures,
+            cuts,
             dumps,
             stalls,
             moves,
@@ -120,6 +135,7 @@ impl ViewWorld {
             heartbeats,
             attempts,
             elections,
+            failovers,
         } = self.limits;
         let stall = match self.stalls {
             [Stall::Process] => "permanent failure",
@@ -132,6 +148,7 @@ impl ViewWorld {
             (ballots, "ballot"),
             (crashes, "restart"),
             (power_failures, "power failure"),
+            (cuts, "cut file"),
             (dumps, "further dump"),
             (stalls, stall),
             (moves, "hand-over"),
@@ -139,6 +156,7 @@ impl ViewWorld {
             (heartbeats, "heartbeat"),
             (attempts, "first view"),
             (elections, "ordinary election"),
+            (failovers, "manual failover"),
         ];
         let count = |(count, word): (u8, &str)| format!("{count} {word}{}", if count > 1 { "s" } else { "" });
         let mut parts = Vec::from_iter(counts.into_iter().filter(|it| it.0 > 0).map(count));

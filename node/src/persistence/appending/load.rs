@@ -376,6 +376,7 @@ impl PartLoad<'_> {
                 ));
             }
         });
+        engine.control.note_cut().map_err(|e| format!("I can't note the cut of {name}: {}", reason(&e)))?;
         let mark =
             if let Origin::At { id, offset } = origin { Origin::mark(id, *offset) } else { Vec::new() };
         let cut = File::open_with(self.path, OpenOptions::new().write(true)).and_then(|file| {

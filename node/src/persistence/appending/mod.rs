@@ -99,6 +99,7 @@ pub struct Aof {
     fsync: Fsync,
     /// Whether the start has cut an incomplete end off.
     pub(crate) was_cut: bool,
+    pub(crate) naming: name::Naming,
     /// Whether the files are being loaded. Their writes must not be written to them again.
     is_loading: bool,
     /// The file that writes go to.
@@ -200,6 +201,7 @@ impl Default for Aof {
             is_master: true,
             fsync: Fsync::default(),
             was_cut: false,
+            naming: name::Naming::default(),
             is_loading: false,
             target: None,
             gathered: Vec::new(),

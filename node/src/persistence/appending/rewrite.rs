@@ -206,7 +206,7 @@ impl Server<'_> {
                 .warning(&format!("Can't remove the name of the AOF, so the next start loads it: {e}"));
         }
         let aof = &mut self.control.aof;
-        aof.scheduled = false;
+        (aof.scheduled, aof.naming.filed) = (false, 0);
         // If there is still a rewrite, it cannot be stopped, and the manifest will name the file.
         if aof.state == State::On || aof.rewrite.is_some() && aof.target.is_some() {
             aof.state = State::Ending;

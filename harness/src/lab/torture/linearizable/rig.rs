@@ -26,11 +26,20 @@ pub struct Shape {
     pub node_timeout_ms: u64,
     /// The seeded fault of all nodes.
     pub mistake: Option<Mistake>,
+    /// Further options of all nodes, which replace the others.
+    pub options: &'static [&'static str],
 }
 
 impl Default for Shape {
     fn default() -> Self {
-        Self { is_on: true, replicas: 1, syncs_always: false, node_timeout_ms: 1000, mistake: None }
+        Self {
+            is_on: true,
+            replicas: 1,
+            syncs_always: false,
+            node_timeout_ms: 1000,
+            mistake: None,
+            options: &[],
+        }
     }
 }
 
@@ -68,7 +77,8 @@ impl Rig {
             ["--enable-debug-command", "yes"],
         ];
         let (program, count) = (Program::Slotproof(tool.into(), leading), SHARDS * (1 + shape.replicas));
-        let cluster = Cluster::start(count, &program, options.as_flattened(), shape.mistake.is_none())?;
+        let options = [options.as_flattened(), shape.options].concat();
+        let cluster = Cluster::start(count, &program, &options, shape.mistake.is_none())?;
         let mut rig = Self { cluster, network: Network::default(), shape };
         rig.cluster.nodes.iter_mut().try_for_each(|node| rig.network.add(node))?;
         for (shard, node) in rig.cluster.nodes[..SHARDS].iter().enumerate() {
@@ -162,7 +172,12 @@ impl Rig {
         let node = self.process(at);
         node.kill();
         node.boot_id = Some(node.boot_id.map_or(1, |id| id + 1));
-        let (Some(kept), Some(path)) = (kept, self.last_file(at)?) else { return Ok(()) };
+        kept.map_or(Ok(()), |kept| self.cut_file(at, kept))
+    }
+
+    /// Leaves only `kept` bytes in the append-only file of a node that does not run.
+    pub fn cut_file(&self, at: usize, kept: u64) -> io::Result<()> {
+        let Some(path) = self.last_file(at)? else { return Ok(()) };
         let file = std::fs::OpenOptions::new().write(true).open(path)?;
         file.set_len(kept.min(file.metadata()?.len()))
     }
