@@ -268,7 +268,7 @@ fn reads_info_itself(source: &str) -> bool {
 /// A second reader gives "linked" or "loading" a second meaning, and then commands disagree.
 #[test]
 fn the_tool_reads_info_through_one_module() {
-    const EXCEPTIONS: [&str; 6] = [
+    const EXCEPTIONS: [&str; 7] = [
         // It counts keys inside a transaction.
         "admin/manager/hidden.rs",
         // It names the request for the limit of its reply, and reads no field.
