@@ -3,11 +3,11 @@
 use slotproof_model::shard::confirmation::Acknowledged::{NoStream, NotYet, Yes};
 use slotproof_model::shard::confirmation::Listing::{Failed, Listed, Unlisted};
 use slotproof_model::shard::confirmation::{
-    Acknowledged, Lag, Listing, Phase, Replica, Subject, Verdict, Wait, decide, is_outdated, time_limit_ms,
+    Acknowledged, Listing, Phase, Replica, Subject, Verdict, Wait, decide, is_outdated, time_limit_ms,
 };
 use slotproof_model::{Config, Rules};
 
-const SUBJECTS: [Subject; 3] = [Subject::Import, Subject::Ask, Subject::SetSlot];
+const SUBJECTS: [Subject; 4] = [Subject::Import, Subject::Ask, Subject::SetSlot, Subject::Departure];
 const PHASES: [Phase; 5] = [Phase::Due, Phase::CannotWait, Phase::Held, Phase::Overdue, Phase::Abandoned];
 
 fn hardened(wait: &Wait) -> Verdict {
@@ -91,26 +91,6 @@ fn a_large_import_gets_more_time() {
         limits.map(|(timeout, bytes)| time_limit_ms(Subject::Import, timeout, bytes)),
         [500, 1_000, 2_000, 3_000]
     );
-}
-
-#[test]
-fn replicas_lag_only_after_answering_for_a_whole_time_limit_without_confirming() {
-    // Each request has its time, whether the first offset is confirmed, and whether the replicas answer.
-    let lags = |requests: &[(i64, bool, bool)]| {
-        let mut lag = Lag::default();
-        requests.iter().fold(false, |_, &(now_ms, is_confirmed, answer)| {
-            lag = lag.at(now_ms, Some(now_ms), |offset| offset == 0 && is_confirmed);
-            lag.has_lasted(now_ms, 500, || answer)
-        })
-    };
-    let waits = |now_ms| (now_ms, false, true);
-    assert!(lags(&[waits(0), waits(300), waits(500)]));
-    assert!(!lags(&[waits(0), waits(300), waits(499)]));
-    assert!(!lags(&[waits(0), (300, true, true), waits(500)]), "a replica has caught up");
-    assert!(!lags(&[waits(0), (300, false, false), waits(500)]), "a replica was silent");
-    assert!(!lags(&[waits(0), waits(300), (500, false, false)]), "a replica is silent");
-    assert!(!lags(&[waits(0), waits(500)]), "no request has watched them meanwhile");
-    assert!(!Lag::default().at(0, None, |_| false).has_lasted(0, 0, || true), "they were not asked");
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::io::{Read, Write};
 use std::net::TcpListener;
 
 use crate::support::peer::Peer;
-use crate::support::{TestClient, TestServer, field, free_port, wait_for};
+use crate::support::{TestClient, TestServer, field, free_port, info, wait_for};
 use slotproof_model::key_slot;
 
 fn keys_go_over(source: &TestServer, target: &TestServer) {
@@ -86,6 +86,18 @@ fn with_replica() -> (TestServer, u16, TestClient, TestClient) {
     assert_eq!(client.run("SET sync 1"), "+OK");
     read_up_to(&mut replica, "sync\r\n$1\r\n1\r\n");
     (server, bus, client, replica)
+}
+
+/// Sends a step of a move, and lets the replica confirm it.
+fn is_confirmed(server: &TestServer, replica: &mut TestClient, request: &str) {
+    let (mut client, mut operator) = (server.client(), server.client());
+    operator.send_raw(format!("{request}\r\n").as_bytes());
+    read_up_to(replica, "GETACK");
+    wait_for("the replica has confirmed it", || {
+        catches_up(&mut client, replica);
+        info(&mut client, "blocked_clients") == 0
+    });
+    assert_eq!(operator.reply(), "+OK");
 }
 
 /// Sends a request whose answer has to wait for the replica, and checks that it does. On a slow
@@ -200,11 +212,11 @@ fn a_transaction_with_an_unconfirmed_import_gets_no_reply() {
 
 #[test]
 fn an_ask_that_no_replica_confirms_becomes_tryagain() {
-    let (_source, bus, mut client, _replica) = with_replica();
+    let (source, bus, mut client, mut replica) = with_replica();
     let target = Peer::new(7);
     let _connections = target.joins(&mut client, bus);
     let slot = u16::from(key_slot(b"k"));
-    assert_eq!(client.run(&format!("CLUSTER SETSLOT {slot} MIGRATING {}", target.name)), "+OK");
+    is_confirmed(&source, &mut replica, &format!("CLUSTER SETSLOT {slot} MIGRATING {}", target.name));
     client.send_raw(b"DEL k\r\nGET k\r\nGET sync\r\n");
     let replies = [(); 3].map(|()| client.reply());
     assert!(
@@ -248,7 +260,7 @@ fn a_client_is_sent_on_when_a_replica_knows_that_the_key_is_gone() {
     let target = Peer::new(7);
     let _connections = target.joins(&mut client, bus);
     let slot = u16::from(key_slot(b"k"));
-    assert_eq!(client.run(&format!("CLUSTER SETSLOT {slot} MIGRATING {}", target.name)), "+OK");
+    is_confirmed(&source, &mut replica, &format!("CLUSTER SETSLOT {slot} MIGRATING {}", target.name));
     assert_eq!(client.run("DEL k"), ":1");
     // SETSLOT has asked the replica too.
     read_up_to(&mut replica, "DEL\r\n$1\r\nk\r\n");

@@ -15,21 +15,21 @@ use crate::support::{TestClient, TestServer, field, free_port, info, wait_for};
 const OPTIONS: &str = "--cluster-enabled yes --cluster-start-asks-peers no --cluster-node-timeout 600000";
 const REFUSAL: &str = "ERR The source was replaced: another node owns the slot at a greater epoch";
 
-fn start(lines: &[String]) -> (TestServer, Folder) {
+pub(crate) fn start(lines: &[String]) -> (TestServer, Folder) {
     let folder = Folder::empty();
     folder.write("nodes.conf", lines.join("\n") + "\nvars currentEpoch 5 lastVoteEpoch 0\n");
     (folder.start(&format!("{OPTIONS} --cluster-port {}", free_port())), folder)
 }
 
-fn myself(name: NodeId, epoch: u64, slots: &str) -> String {
+pub(crate) fn myself(name: NodeId, epoch: u64, slots: &str) -> String {
     format!("{name} :0@0 myself,master - 0 0 {epoch} connected{slots}")
 }
 
-fn master(name: NodeId, epoch: u64, slots: &str) -> String {
+pub(crate) fn master(name: NodeId, epoch: u64, slots: &str) -> String {
     format!("{name} 127.0.0.1:{0}@{0} master - 0 0 {epoch} connected{slots}", free_port())
 }
 
-fn replica_of(master: NodeId, name: NodeId, port: u16, bus: u16) -> String {
+pub(crate) fn replica_of(master: NodeId, name: NodeId, port: u16, bus: u16) -> String {
     format!("{name} 127.0.0.1:{port}@{bus} slave {master} 0 0 1 connected")
 }
 
@@ -102,6 +102,14 @@ fn a_master_that_has_started_again_asks_its_replica_before_it_opens_a_slot() {
         std::thread::spawn(
             move || while receive(&mut link).is_some() && link.write_all(&encode(&pong)).is_ok() {},
         );
+        if !is_promoted {
+            assert_eq!(client.run("CONFIG SET repl-diskless-sync-delay 0"), "+OK");
+            let mut stream = source.played_replica();
+            wait_for("the replica has confirmed it", || {
+                catches_up(&mut client, &mut stream);
+                info(&mut client, "blocked_clients") == 0
+            });
+        }
         assert_eq!(operator.reply(), reply);
     }
 }
@@ -109,7 +117,6 @@ fn a_master_that_has_started_again_asks_its_replica_before_it_opens_a_slot() {
 #[test]
 fn each_step_of_a_source_waits_until_its_replica_has_the_same_keys() {
     let ([a, b, r], slot, port) = ([1, 2, 3].map(NodeId::from_seed), key_slot(b"k"), free_port());
-    // The replica is silent on the bus, so it is not taken for one that lags.
     let (source, _files) = start(&[myself(a, 1, " 0-16383"), master(b, 2, ""), replica_of(a, r, port, port)]);
     let (target, mut operator, mut client) = (TestServer::start(&[]), source.client(), source.client());
     assert_eq!(client.run("CONFIG SET repl-diskless-sync-delay 0 repl-ping-replica-period 3600"), "+OK");
@@ -153,12 +160,89 @@ fn each_step_of_a_source_waits_until_its_replica_has_the_same_keys() {
     assert_eq!(ends(&mut operator, &mut client, &mut replica), "+OK");
     assert_eq!(target.client().run("GET k"), "\"new\"");
 
+    // Steps that cannot wait are refused.
+    let script = |call: &str| format!("return redis.call({call})");
+    for call in [
+        format!("'CLUSTER', 'GETKEYSINSLOT', {slot}, 10"),
+        format!("'CLUSTER', 'SETSLOT', 7, 'MIGRATING', '{b}'"),
+    ] {
+        let reply = client.run_args(&[b"EVAL", script(&call).as_bytes(), b"0"]);
+        assert!(reply.contains("has to wait for a replica"), "{call}: {reply}");
+    }
+
     // A replica that has acknowledged everything may have taken over since.
     catches_up(&mut client, &mut replica);
     is_held(&mut operator, &format!("CLUSTER GETKEYSINSLOT {slot} 10"), &mut client, &mut replica);
     operator.stream.shutdown(Shutdown::Write).expect("half of the connection ends");
     assert_eq!(client.run("CLUSTER GETKEYSINSLOT 0 10"), "[]", "this slot is not open");
     assert_eq!(ends(&mut operator, &mut client, &mut replica), "[]");
+}
+
+/// Starts a source with the key `k` in an open slot. Its replica has a stream, and answers on the bus.
+fn with_lagging_replica() -> (TestServer, Folder, TestClient) {
+    let ([a, b], peer, port) = ([1, 2].map(NodeId::from_seed), Peer::new(3), free_port());
+    let follows = replica_of(a, peer.name, port, peer.port());
+    let (source, files) = start(&[myself(a, 1, " 0-16383"), master(b, 2, ""), follows]);
+    let mut pong = peer.beat(Heartbeat::Pong);
+    let header = &mut pong.header;
+    (header.address.port, header.slots) = (port, SlotSet::from_words(vec![u64::MAX; 256].into()));
+    (header.flags, header.master, header.config_epoch) = (slotproof_model::Flags::REPLICA, Some(a), Epoch(1));
+    let (mut link, _) = peer.listener.accept().expect("the node connects");
+    // The thread ends with the node.
+    std::thread::spawn(
+        move || while receive(&mut link).is_some() && link.write_all(&encode(&pong)).is_ok() {},
+    );
+    let (mut client, mut operator) = (source.client(), source.client());
+    assert_eq!(client.run("CONFIG SET repl-diskless-sync-delay 0 repl-ping-replica-period 3600"), "+OK");
+    wait_for("the source serves", || client.run("SET k old") == "+OK");
+    let mut replica = source.played_replica();
+    let open = format!("CLUSTER SETSLOT {} MIGRATING {b}", key_slot(b"k"));
+    is_held(&mut operator, &open, &mut client, &mut replica);
+    wait_for("the replica has confirmed it", || {
+        catches_up(&mut client, &mut replica);
+        info(&mut client, "blocked_clients") == 0
+    });
+    assert_eq!(operator.reply(), "+OK");
+    (source, files, replica)
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_source_does_not_go_on_without_a_replica_that_lags_and_answers_on_the_bus() {
+    let ((source, _files, _replica), target) = (with_lagging_replica(), TestServer::start(&[]));
+    let migrate = format!("MIGRATE 127.0.0.1 {} k 0 60000", target.port);
+    let open = format!("CLUSTER SETSLOT 7 MIGRATING {}", NodeId::from_seed(2));
+    assert_eq!(source.client().run("CONFIG SET cluster-node-timeout 1000"), "+OK");
+    let [mut opens, mut migrates, mut transacts] =
+        [open, migrate.clone(), format!("MULTI\r\n{migrate}\r\nEXEC")].map(|request| {
+            let mut client = source.client();
+            client.send_raw(format!("{request}\r\n").as_bytes());
+            client
+        });
+    for reply in [opens.reply(), migrates.reply()] {
+        assert!(reply.starts_with("-NOREPLICAS "), "{reply}");
+    }
+    let [_, _, reply] = [(); 3].map(|()| transacts.reply());
+    assert!(reply.starts_with("-EXECABORT Transaction discarded because of: NOREPLICAS "), "{reply}");
+    assert_eq!([source.client().run("GET k"), target.client().run("DBSIZE")], ["\"old\"", ":0"]);
+}
+
+#[test]
+fn a_transaction_with_migrate_waits_at_its_exec_and_a_script_is_refused() {
+    let ((source, _files, mut replica), target) = (with_lagging_replica(), TestServer::start(&[]));
+    let (mut operator, mut client) = (source.client(), source.client());
+    let script = format!("return redis.call('MIGRATE', '127.0.0.1', {}, KEYS[1], 0, 60000)", target.port);
+    let reply = client.run_args(&[b"EVAL", script.as_bytes(), b"1", b"k"]);
+    assert!(reply.contains("has to wait for a replica"), "{reply}");
+    let migrate = format!("MIGRATE 127.0.0.1 {} k 0 60000", target.port);
+    assert_eq!([operator.run("MULTI"), operator.run(&migrate)], ["+OK", "+QUEUED"]);
+    is_held(&mut operator, "EXEC", &mut client, &mut replica);
+    assert_eq!(target.client().run("DBSIZE"), ":0");
+    wait_for("the replica has confirmed it", || {
+        catches_up(&mut client, &mut replica);
+        info(&mut client, "blocked_clients") == 0
+    });
+    assert_eq!([operator.reply(), target.client().run("GET k")], ["[+OK]", "\"old\""]);
 }
 
 #[test]

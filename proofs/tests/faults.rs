@@ -94,6 +94,7 @@ seeded_faults! {
         s6m_when_a_manual_failover_does_not_wait_for_the_data: "starts-behind-s6m", "S6m";
         s6m_when_an_import_is_confirmed_at_its_time_limit: "confirms-at-time-limit", "S6m";
         s6m_when_ask_leaves_at_its_time_limit: "confirms-at-time-limit-ask", "S6m";
+        s6m_when_a_source_goes_on_at_its_time_limit: "confirms-at-time-limit-departure", "S6m";
         s7_when_migrate_keeps_the_key: "migrate-keeps-key", "S7";
         // MIGRATE keeps the copy at the source, and after the abort clients see it.
         s8_when_migrate_keeps_the_key: "migrate-keeps-key-abort", "S8";

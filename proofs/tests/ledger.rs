@@ -268,6 +268,7 @@ ledger! {
         slow_replica_import: ("slow-replica-import", 0, 41_942, 25, "") => "long: 1 s",
         slow_replica_ask: ("slow-replica-ask", 0, 41_748, 25, "") => "long: 1 s",
         slow_replica_setslot: ("slow-replica-setslot", 0, 416_578, 27, "") => "slow",
+        slow_replica_departure: ("slow-replica-departure", 0, 1, 1, ""),
         failover_unheard_owner: ("failover-unheard-owner", 0, 227_943, 25, "S12 10, S6m 12") => "slow",
         failover_target_owns: ("failover-target-owns", 0, 150_470, 32, "L2 19") => "slow",
         hardened_demoted_source: ("hardened-demoted-source", 0, 6_995, 24, ""),

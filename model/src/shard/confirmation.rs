@@ -14,7 +14,8 @@
 //! - **Source**: none, Redis has no such rule. It waits for no replica.
 //! - **Switches**: `imports_reach_replicas`
 //! - **Worlds**: `failover-moved-key`, `hardened-moved-key`, `failover-old-copy`,
-//!   `hardened-old-copy`, `slow-replica-import`, `slow-replica-ask`, `slow-replica-setslot`
+//!   `hardened-old-copy`, `slow-replica-import`, `slow-replica-ask`, `slow-replica-setslot`,
+//!   `slow-replica-departure`
 //! - **Seeded faults**: `ConfirmsAtTimeLimit` (S6m)
 
 use crate::config::Config;
@@ -60,8 +61,8 @@ impl Subject {
 pub enum Phase {
     /// The reply is due, and has not waited yet.
     Due,
-    /// The reply is due, but cannot wait. It is SETSLOT within a transaction or a script, or ASK while
-    /// a script runs, whose writes are not in the stream yet. Or it is an import, and an earlier one has
+    /// The reply is due, but cannot wait. It is a step of a move within a transaction or a script, or ASK
+    /// while a script runs, whose writes are not in the stream yet. Or it is an import, and an earlier one has
     /// failed: then [`Wait::replicas`] describes that one, and the source need not stand still again.
     CannotWait,
     /// The reply waits, and its time is not over.
@@ -70,9 +71,6 @@ pub enum Phase {
     Overdue,
     /// The client of the reply has gone.
     Abandoned,
-    /// A departure waits, and its replicas have answered on the bus for the time limit of a SETSLOT without
-    /// confirming it. They have not taken over, and one that synchronises must not stop a move.
-    Lagging,
 }
 
 /// All that [`decide`] reads of a reply and of its node.
@@ -129,7 +127,6 @@ pub fn decide(config: &Config, wait: &Wait) -> Verdict {
     let is_import = wait.subject == Subject::Import;
     let is_departure = wait.subject == Subject::Departure;
     match wait.phase {
-        Phase::CannotWait | Phase::Lagging if is_departure => Verdict::Send,
         // A replica refuses SETSLOT and imports anyway. It answers ASK only to a READONLY client, and
         // knows itself that the key is gone.
         Phase::Due | Phase::CannotWait if wait.is_replica => Verdict::Send,
@@ -138,7 +135,7 @@ pub fn decide(config: &Config, wait: &Wait) -> Verdict {
         Phase::Due | Phase::CannotWait | Phase::Held | Phase::Overdue if is_confirmed => Verdict::Send,
         Phase::Overdue if mutation!(config, ConfirmsAtTimeLimit) => Verdict::Send,
         Phase::CannotWait => Verdict::Refuse,
-        Phase::Due | Phase::Held | Phase::Lagging => Verdict::Hold,
+        Phase::Due | Phase::Held => Verdict::Hold,
         // The error of an import leaves only when its keys are deleted.
         Phase::Overdue | Phase::Abandoned if is_import && !wait.may_write => Verdict::Hold,
         Phase::Overdue if !(is_import && wait.is_nested) => Verdict::Refuse,
@@ -177,37 +174,6 @@ pub fn time_limit_ms(subject: Subject, node_timeout_ms: u64, imported_bytes: u64
         Subject::Import | Subject::SetSlot => {
             (node_timeout_ms / 4).clamp(500, 2_000).saturating_add(imported_bytes / 10_000)
         }
-    }
-}
-
-/// The time for which the replicas of a source have answered on the bus without confirming a departure.
-/// It outlasts a request, so a move waits only once for a replica that synchronises.
-#[doc(hidden)]
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Lag(Option<Unconfirmed>);
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Unconfirmed {
-    offset: i64,
-    since_ms: i64,
-    /// The lag is forgotten at this time, unless a request sees it again.
-    until_ms: i64,
-}
-
-impl Lag {
-    /// Returns the lag at a request that is held. `asked` is the offset that it waits for, if it has one yet.
-    #[must_use]
-    pub fn at(self, now_ms: i64, asked: Option<i64>, is_confirmed: impl Fn(i64) -> bool) -> Self {
-        let known = self.0.filter(|it| now_ms < it.until_ms && !is_confirmed(it.offset));
-        Self(known.or(asked.map(|offset| Unconfirmed { offset, since_ms: now_ms, until_ms: now_ms })))
-    }
-
-    /// Returns whether the replicas are [`Phase::Lagging`]. `answer` asks whether each was heard on the bus
-    /// within `limit_ms`, the time limit of a SETSLOT. One that was not ends the lag.
-    pub fn has_lasted(&mut self, now_ms: i64, limit_ms: i64, answer: impl FnOnce() -> bool) -> bool {
-        let until_ms = now_ms.saturating_add(limit_ms);
-        self.0 = self.0.filter(|_| answer()).map(|it| Unconfirmed { until_ms, ..it });
-        self.0.is_some_and(|it| now_ms - it.since_ms >= limit_ms)
     }
 }
 

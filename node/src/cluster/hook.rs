@@ -309,11 +309,6 @@ impl ClusterHook for Hook {
         self.node.borrow().core.refusal_of_empty_list(slot, has_stream)
     }
 
-    fn replicas_answer(&mut self, server: &mut Server<'_>, within_ms: u64) -> bool {
-        // The bus is not served before the node has joined.
-        self.joined == Some(Ok(())) && self.node.borrow_mut().replicas_answer(server, within_ms)
-    }
-
     fn subject_of(&self, args: Args<'_>) -> Option<Subject> {
         let words: Vec<&[u8]> = args.from(1).iter().collect();
         let (command, cluster) = (Command::parse(&words).ok()?, self.node.borrow());

@@ -68,7 +68,7 @@ fn refusal(cluster: &Cluster, call: &Call<'_>, command: &Command) -> Option<Stri
             if call.session().in_exec && core.own_slots_before(command, rules).is_some() =>
         {
             let replicas = Replica::all(&core.listed_replicas(), &call.control.streams(i64::MAX));
-            let text = "SETSLOT NODE has to wait for a replica, so it can't run in a transaction or a script";
+            let text = "SETSLOT has to wait for a replica, so it can't run in a transaction or a script";
             let verdict = cluster.decide_reply(&Wait::new(Subject::of(command), Phase::CannotWait, replicas));
             (verdict != Verdict::Send).then(|| text.to_owned())
         }

@@ -275,6 +275,12 @@ fn get_keys(call: &mut Call<'_>) {
     let (Some(slot), Ok(count)) = (slot(n), usize::try_from(count)) else {
         return call.reply.error("Invalid slot or number of keys");
     };
+    if call.session().in_exec
+        && call.data.dbs[0].slot_len(slot) == 0
+        && let Some(text) = call.server().refusal_of_nested_empty_list(slot)
+    {
+        return call.reply.error(text);
+    }
     let keyspace = &call.data.dbs[0];
     call.reply.array(count.min(keyspace.slot_len(slot)));
     for key in keyspace.keys_in_slot(slot).take(count) {

@@ -70,6 +70,12 @@ fn migrate(call: &mut Call<'_>) {
     if order.keys.is_empty() {
         return call.reply.status("NOKEY");
     }
+    // A transaction has waited at its EXEC.
+    if call.session().in_script
+        && let Some(text) = call.server().refusal_of_nested_departure(key_slot(order.keys[0]))
+    {
+        return call.reply.error(text);
+    }
     let result = transfer(call, &order);
     call.server().tick();
     match result {

@@ -61,7 +61,7 @@ pub fn dispatch(server: &mut Server<'_>, client: Place, reply: &mut Reply, args:
                 turn_away(server, client, reply, command, &text);
                 break 'run;
             }
-            if command.moves_slot() {
+            if command.moves_slot() || command.has(Flag::IsExec) {
                 match step_of_move(server, client, command, args) {
                     RequestStep::Runs => {}
                     RequestStep::Waits => return false,
@@ -202,11 +202,15 @@ fn step_of_move(server: &mut Server<'_>, client: Place, command: &Command, args:
     } else if command.changes_role() {
         let waits = server.control.commit.gate.has_view() && waits_for_epochs(server, client, args);
         if waits { RequestStep::Waits } else { RequestStep::Runs }
-    } else if command.has(Flag::IsMigrate) {
-        if server.postpones_migrate(client) {
-            return RequestStep::Waits;
-        }
-        command.keys(args).next().map_or(RequestStep::Runs, |key| server.migrate_step(client, key_slot(key)))
+    } else if command.has(Flag::IsMigrate) && server.postpones_migrate(client) {
+        RequestStep::Waits
+    } else if let Some(slot) = migrated_slot(&server.control.clients[client], command, args) {
+        server.migrate_step(client, slot)
+    } else if command.has(Flag::IsMigrate)
+        || command.has(Flag::IsExec)
+        || server.control.clients[client].multi.is_some()
+    {
+        RequestStep::Runs
     } else {
         let number = parse_i64(&args[2]).and_then(|number| u16::try_from(number).ok());
         let slot = number.filter(|&number| number < SLOTS && server.control.cluster_enabled()).map(Slot::new);
@@ -217,12 +221,27 @@ fn step_of_move(server: &mut Server<'_>, client: Place, command: &Command, args:
     }
 }
 
+/// Returns the slot of a MIGRATE that this request runs: its own, or one of its transaction.
+fn migrated_slot(session: &Session, command: &Command, args: Args<'_>) -> Option<Slot> {
+    let slot_of = |command: &Command, args: Args<'_>| match command.has(Flag::IsMigrate) {
+        true => command.keys(args).next().map(key_slot),
+        false => None,
+    };
+    match &session.multi {
+        Some(multi) if command.has(Flag::IsExec) => {
+            multi.queue.iter().find_map(|(command, args)| slot_of(command, args.args()))
+        }
+        Some(_) => None,
+        None => slot_of(command, args),
+    }
+}
+
 /// Whether a write waits for a MIGRATE of its slot, which itself waits for a replica.
 fn waits_for_migrate(server: &mut Server<'_>, client: Place, command: &Command, args: Args<'_>) -> bool {
     let session = &server.control.clients[client];
     let is_client = !session.repeats && session.replica.is_none();
     is_client
-        && !command.has(Flag::IsMigrate)
+        && migrated_slot(session, command, args).is_none()
         && writes_now(session, command)
         && server.postpones_write(client, |server, slot| {
             runs_any(&server.control.clients[client], command, args, |command, args| {

@@ -415,12 +415,6 @@ pub trait ClusterHook {
         None
     }
 
-    /// Pings the replicas that are not marked FAIL, and returns whether each was heard within this time.
-    fn replicas_answer(&mut self, server: &mut Server<'_>, within_ms: u64) -> bool {
-        let _ = (server, within_ms);
-        true
-    }
-
     /// Returns how a request waits of which the replicas have to hear first. Its first argument is CLUSTER.
     fn subject_of(&self, args: Args<'_>) -> Option<Subject> {
         let _ = args;

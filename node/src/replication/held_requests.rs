@@ -3,7 +3,7 @@
 
 use slotproof_model::Slot;
 use slotproof_model::pace::CRON_MS;
-use slotproof_model::shard::confirmation::{self, Lag, Phase, Subject, Verdict};
+use slotproof_model::shard::confirmation::{self, Phase, Subject, Verdict};
 
 use super::held_replies::UNSENT;
 use super::{Link, Replication};
@@ -13,13 +13,16 @@ use crate::resp::{Args, OwnedArgs};
 /// The error of SETSLOT NODE.
 const SLOT_UNCONFIRMED: &str = "-NOREPLICAS No replica of this node has confirmed the new slots in time";
 /// The error of a [departure](Subject::Departure).
-const MOVE_UNCONFIRMED: &str = "-NOREPLICAS No replica of this node answers, so one may have replaced it";
+const MOVE_UNCONFIRMED: &str =
+    "-NOREPLICAS No replica of this node has confirmed this step of the move in time";
+/// The error of a departure that cannot wait.
+const MOVE_CANNOT_WAIT: &str =
+    "This step of a move has to wait for a replica, so send it as a command of its own";
 
 /// All requests that wait for a replica. Each client has at most one.
 #[derive(Debug, Default)]
 pub(super) struct Requests {
     held: Vec<HeldRequest>,
-    lag: Lag,
     /// Whether a write waits for a MIGRATE.
     has_held_writes: bool,
     /// How many reports of slots without an announcement the stream has had.
@@ -70,7 +73,7 @@ impl Server<'_> {
     pub(crate) fn set_slot_step(&mut self, client: Place, args: Args<'_>) -> RequestStep {
         let (earlier, stamp) = (self.take_request(client), self.control.replication.report_stamp());
         let subject = self.control.cluster.as_ref().and_then(|cluster| cluster.subject_of(args));
-        // A queued SETSLOT can't wait. SETSLOT NODE fails when it runs, if it would have to.
+        // A queued SETSLOT can't wait. It fails when it runs, if it would have to.
         let Some(subject) = subject.filter(|_| self.control.clients[client].multi.is_none()) else {
             return RequestStep::Runs;
         };
@@ -95,24 +98,41 @@ impl Server<'_> {
         self.hold_request(HeldRequest { client, offset, kind, until_ms })
     }
 
-    /// Lets a MIGRATE of keys of a slot wait until a replica has their last writes.
+    /// Lets a MIGRATE of keys of a slot, or its EXEC, wait until a replica has their last writes.
     pub(crate) fn migrate_step(&mut self, client: Place, slot: Slot) -> RequestStep {
         self.departure_step(client, slot, Kind::Migrate(slot, self.end_of_wait(Subject::SetSlot, 0)))
     }
 
     /// Lets a GETKEYSINSLOT that finds no key wait until a replica has none either.
     pub(crate) fn empty_list_step(&mut self, client: Place, slot: Slot) -> RequestStep {
-        let has_stream = self.control.replication.master().is_some_and(|it| it.link == Link::Connected);
-        match self.control.cluster.as_ref().and_then(|it| it.refusal_of_empty_list(slot, has_stream)) {
+        match self.doubt_about_empty_list(slot) {
             Some(text) => RequestStep::Fails(text),
             None => self.departure_step(client, slot, Kind::EmptyList),
         }
     }
 
+    fn doubt_about_empty_list(&self, slot: Slot) -> Option<&'static str> {
+        let has_stream = self.control.replication.master().is_some_and(|it| it.link == Link::Connected);
+        self.control.cluster.as_ref()?.refusal_of_empty_list(slot, has_stream)
+    }
+
+    /// Returns the error for a GETKEYSINSLOT that finds no key within a transaction or a script.
+    pub(crate) fn refusal_of_nested_empty_list(&self, slot: Slot) -> Option<&'static str> {
+        self.doubt_about_empty_list(slot).or_else(|| self.refusal_of_nested_departure(slot))
+    }
+
+    /// Returns the error for a departure that would have to wait for a replica, and cannot.
+    pub(crate) fn refusal_of_nested_departure(&self, slot: Slot) -> Option<&'static str> {
+        let waits = self.control.cluster.as_ref().is_some_and(|cluster| cluster.confirms_departures(slot));
+        let is_refused =
+            waits && self.verdict(Subject::Departure, Phase::CannotWait, UNSENT) != Verdict::Send;
+        is_refused.then_some(MOVE_CANNOT_WAIT)
+    }
+
     fn departure_step(&mut self, client: Place, slot: Slot, kind: Kind) -> RequestStep {
         let earlier = self.take_request(client);
         let waits = self.control.cluster.as_ref().is_some_and(|cluster| cluster.confirms_departures(slot));
-        if !waits || self.control.clients[client].multi.is_some() {
+        if !waits {
             return RequestStep::Runs;
         }
         let is_outdated = |it: &HeldRequest| match it.kind {
@@ -149,29 +169,12 @@ impl Server<'_> {
             Some(it) if it.until_ms <= self.data.now_ms => (Phase::Overdue, it.until_ms),
             Some(it) => (Phase::Held, it.until_ms),
         };
-        let mut verdict = self.verdict(subject, phase, offset.unwrap_or(UNSENT));
-        if verdict == Verdict::Hold && subject == Subject::Departure && self.replicas_lag(offset) {
-            verdict = self.verdict(subject, Phase::Lagging, UNSENT);
-        }
-        match verdict {
+        match self.verdict(subject, phase, offset.unwrap_or(UNSENT)) {
             Verdict::Hold => Ok(until_ms),
             Verdict::Send => Err(RequestStep::Runs),
             _ if subject == Subject::Departure => Err(RequestStep::Fails(MOVE_UNCONFIRMED)),
             _ => Err(RequestStep::Fails(SLOT_UNCONFIRMED)),
         }
-    }
-
-    /// Returns whether the replicas are [`Phase::Lagging`]. No replica has confirmed `offset`.
-    fn replicas_lag(&mut self, offset: Option<i64>) -> bool {
-        let now_ms = self.data.now_ms;
-        let limit_ms = self.end_of_wait(Subject::SetSlot, 0) - now_ms;
-        let mut lag = self.control.replication.requests.lag.at(now_ms, offset, |it| self.is_known(it));
-        let lags = lag.has_lasted(now_ms, limit_ms, || {
-            self.with_cluster(|cluster, server| cluster.replicas_answer(server, limit_ms.unsigned_abs()))
-                == Some(true)
-        });
-        self.control.replication.requests.lag = lag;
-        lags
     }
 
     /// Asks the replicas for their offsets, and returns the one that has all entries until now.

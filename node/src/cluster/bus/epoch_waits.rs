@@ -1,7 +1,6 @@
 //! Asks other masters for their epochs before a command
-//! ([`slotproof_model::NodeState::masters_to_ask_before`]), and replicas whether they still follow.
+//! ([`slotproof_model::NodeState::masters_to_ask_before`]).
 
-use slotproof_model::pace::{CRON_MS, Millis};
 use slotproof_model::{Command, NodeId};
 
 use crate::cluster::Cluster;
@@ -27,24 +26,6 @@ impl Cluster {
             waits |= awaited.is_some();
         }
         waits
-    }
-
-    /// Pings the replicas that a request waits for, and returns whether each was heard within this time.
-    /// One without an address cannot be asked, and is never marked FAIL.
-    pub(crate) fn replicas_answer(&mut self, server: &mut Server<'_>, within: Millis) -> bool {
-        let (me, now) = (Some(self.core.me()), self.now());
-        let asked =
-            self.core.peers().iter().filter(|it| it.master == me && !it.is_fail() && !it.no_address());
-        let mut all_answer = true;
-        for id in asked.map(|it| it.id).collect::<Vec<_>>() {
-            let clock = self.clocks.of(&id);
-            let silence = (clock.data_received != 0).then(|| now.saturating_sub(clock.data_received));
-            if clock.ping_sent == 0 && silence.is_none_or(|it| it >= CRON_MS) {
-                self.ping(server, id);
-            }
-            all_answer &= silence.is_some_and(|it| it < within);
-        }
-        all_answer
     }
 
     /// Sends a PING, and returns which PONG will answer it.

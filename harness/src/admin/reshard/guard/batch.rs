@@ -247,6 +247,13 @@ fn transact(
             let (reply, entries) = departed(keys, replies);
             Ok(Attempt::Ended(reply, entries))
         }
+        // A Slotproof source waits for a replica at EXEC.
+        Some(Value::Error(ref e))
+            if let Some((_, why)) = e.split_once("because of: ")
+                && why.starts_with("NOREPLICAS ") =>
+        {
+            Ok(Attempt::Ended(Value::Error(why.into()), Vec::new()))
+        }
         _ => Err(source.wrong("EXEC", &"an answer that makes no sense")),
     }
 }

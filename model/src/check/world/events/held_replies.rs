@@ -128,17 +128,7 @@ impl World {
     /// Returns what the time limit does to a reply, if it can end now.
     fn at_time_limit(&self, s: &Rest, master: usize, reply: Reply) -> Option<Verdict> {
         let can_end = s.runs(master) && self.listed_replicas(s, master).any(|(it, _)| self.is_slow(s, it));
-        let is_departure = matches!(reply, Reply::Departure(_) | Reply::SetSlot(Subject::Departure, _));
-        let lags = || is_departure && self.replicas_answer(s, master);
-        can_end.then(|| self.verdict(s, master, reply, if lags() { Phase::Lagging } else { Phase::Overdue }))
-    }
-
-    /// Returns whether each replica that a master has not marked FAIL still follows it, and can say so.
-    fn replicas_answer(&self, s: &Rest, master: usize) -> bool {
-        self.listed_replicas(s, master).all(|(replica, is_marked)| {
-            let follows = self.contents.outline(s.nodes[replica].state).replica_of == Some(master as u8);
-            is_marked || follows && s.runs(replica) && self.open_both(s, master, replica)
-        })
+        can_end.then(|| self.verdict(s, master, reply, Phase::Overdue))
     }
 
     /// Returns whether the source of an operator's MOVE executes MIGRATE of a key now, or without a key,
