@@ -175,7 +175,7 @@ pub use protocol::election::{Election, Stage as ElectionStage, Validity};
 pub use protocol::manual_failover::{BEING_REPLACED, ManualFailover};
 pub use protocol::own_rule::{OwnRule, Turn};
 pub use protocol::own_slots::OwnSlots;
-pub use route::{RequestKind, Route, RouteNode, RouteTable};
+pub use route::{Copied, RequestKind, Route, RouteNode, RouteTable};
 pub use rules::Rules;
 pub use shard::admission::{Admission, Busy, Gap, Objection, Return, Witness};
 pub use state::{NodeState, Peer, Rejoin, Report, Saved, SavedNode, Todo};

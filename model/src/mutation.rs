@@ -260,6 +260,10 @@ pub enum Mutation {
     AskingOpensAnySlot,
     /// A replica ignores the open slots that its master reports.
     IgnoresOpenSlots,
+    /// A replica serves reads of a slot that its master has given away (as in Slotproof 0.1.3).
+    ServesLeftSlot,
+    /// A master answers reads while a replica replaces it in a manual failover (as in Slotproof 0.1.3).
+    ReadsWhileStopped,
 }
 
 impl Mutation {

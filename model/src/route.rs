@@ -31,6 +31,9 @@ pub struct RouteTable {
     open: SlotSet,
     /// Slots whose commands wait for the outcome of a hand-over. They count as open too.
     held: SlotSet,
+    /// Slots whose keys this replica may lack, whichever node owns them.
+    without_copy: SlotSet,
+    redirects_missing_slots: bool,
     migrating: BTreeMap<Slot, NodeId>,
     importing: BTreeMap<Slot, NodeId>,
     /// Slots without an owner, each with the node that is about to claim it.
@@ -79,6 +82,28 @@ pub struct RequestKind {
     pub readonly: bool,
 }
 
+/// What the stream of its master has brought a replica.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct Copied<'a> {
+    /// Whether it has data of its shard, however old.
+    pub has_data: bool,
+    /// The slots in the last report of its master. A master that is not hardened reports none.
+    pub reported: Option<&'a SlotSet>,
+}
+
+impl<'a> Copied<'a> {
+    /// Describes the data of a replica.
+    pub const fn new(has_data: bool, reported: Option<&'a SlotSet>) -> Self {
+        Self { has_data, reported }
+    }
+
+    /// Whether the data has the keys of a slot. A master reports a new slot behind its keys.
+    fn has(&self, slot: Slot) -> bool {
+        self.has_data && self.reported.is_none_or(|slots| slots.contains(slot))
+    }
+}
+
 /// Where a request goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Route {
@@ -112,6 +137,10 @@ impl NodeState {
             held.insert(slot);
             open.insert(slot);
         }
+        let mut without_copy = SlotSet::new(self.slot_count());
+        for slot in self.slots_without_copy(config).into_iter().filter(|it| it.index() < self.owners.len()) {
+            without_copy.insert(slot);
+        }
         let me = self.myself();
         let position = |id: &NodeId| self.index(id).map(|i| i as u16);
         let my_master = me.master.filter(|_| me.is_replica()).and_then(|m| position(&m));
@@ -130,6 +159,8 @@ impl NodeState {
                 .collect(),
             open,
             held,
+            without_copy,
+            redirects_missing_slots: config.rules.replicas_redirect_missing_slots,
             migrating: self.migrating.clone(),
             importing: self.importing.clone(),
             awaited_claims: self.awaited_claims(&config.rules).map(|(slot, node)| (slot, node.id)).collect(),
@@ -218,7 +249,8 @@ impl RouteTable {
     ) -> Route {
         let mine = owner == self.me;
         let open = self.open.contains(slot);
-        let kind = RequestKind { readonly: kind.readonly && !self.is_outside_view, ..kind };
+        let has_copy = !self.is_outside_view && !self.without_copy.contains(slot);
+        let kind = RequestKind { readonly: kind.readonly && has_copy, ..kind };
         // A replica has the keys of its master, and lacks those that have left it.
         let reads = kind.readonly && !kind.write && self.my_master == Some(owner);
         let migrating = if open && (mine || reads) { self.migrating.get(&slot) } else { None };
@@ -295,6 +327,12 @@ impl RouteTable {
     #[inline]
     fn to_owner(&self, slot: Slot, owner: u16) -> Route {
         if owner == self.me { Route::Serve } else { Route::Moved(slot, self.nodes[usize::from(owner)].id) }
+    }
+
+    /// Whether READONLY counts for a slot at a replica with this data. Otherwise the request is routed
+    /// without it. The bus can name the master as the owner of a slot before the stream has brought its keys.
+    pub fn may_read_copy(&self, slot: Slot, copied: Copied<'_>) -> bool {
+        !self.redirects_missing_slots || copied.has(slot)
     }
 
     /// The node that owns a slot, if one does.

@@ -1,8 +1,8 @@
 //! Every answer of routing, in the order in which the rules of Redis 7.0 decide (`getNodeByQuery`).
 
 use slotproof_model::{
-    Address, Config, EndpointType, Epoch, Flags, Input, NoKeys, NodeId, NodeState, RequestKind, Route,
-    RouteTable, Saved, SavedNode, Slot, SlotSet, Timer,
+    Address, Config, Copied, EndpointType, Epoch, Flags, Input, NoKeys, NodeId, NodeState, RequestKind,
+    Route, RouteTable, Rules, Saved, SavedNode, Slot, SlotSet, Timer,
 };
 
 const A: u16 = 0;
@@ -154,4 +154,23 @@ fn a_redirection_names_the_preferred_endpoint() {
     let other = table(A, true, &Config { endpoint: EndpointType::Hostname, ..config() });
     assert_eq!(other.error_text(Route::Ask(Slot::new(2), id(2)), true).unwrap(), "ASK 2 ?:7002");
     assert_eq!(other.error_text(Route::Serve, true), None);
+}
+
+#[test]
+fn a_hardened_replica_reads_only_the_slots_that_its_stream_has_brought() {
+    let mut reported = SlotSet::new(4);
+    reported.insert(Slot::new(0));
+    let readable = |rules, copied| {
+        let table = table(A, true, &Config { rules, ..config() });
+        [0, 1].map(|slot| table.may_read_copy(Slot::new(slot), copied))
+    };
+    for (copied, expected) in [
+        (Copied::new(true, Some(&reported)), [true, false]),
+        (Copied::new(true, None), [true, true]),
+        (Copied::new(false, Some(&reported)), [false, false]),
+        (Copied::new(false, None), [false, false]),
+    ] {
+        assert_eq!(readable(Rules::hardened(), copied), expected, "{copied:?}");
+        assert_eq!(readable(Rules::redis_7_0(), copied), [true, true], "{copied:?}");
+    }
 }

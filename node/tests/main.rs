@@ -73,6 +73,7 @@ mod tracking;
 mod types_against_redis;
 mod waitaof;
 mod workload;
+mod wrong_reads;
 
 use slotproof_node::memory::Counting;
 

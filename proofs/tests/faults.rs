@@ -128,6 +128,8 @@ seeded_faults! {
         s18_when_a_replica_loads_during_a_forced_failover: "loads-during-failover", "S18";
         s18_when_a_master_joins_without_its_replica: "joins-without-replica", "S18";
         s19_when_lost_writes_are_overwritten: "overwrites-lost-writes", "S19";
+        s21_when_a_stopped_master_reads: "reads-while-stopped", "S21";
+        s22_when_a_replica_serves_a_slot_that_has_left: "serves-left-slot", "S22";
         s22_when_migrating_deletes_the_keys: "drop-keys-on-migrating-replica", "S22";
         // The source gives the slot away, and the target does not know it. So no node claims it.
         l1_when_set_slot_node_does_not_ask_for_keys: "set-slot-node-ignores-keys", "L1";

@@ -33,6 +33,7 @@ const SOURCES: &[(&str, &str)] = &[
     ("protocol/manual_failover", include_str!("../protocol/manual_failover.rs")),
     ("protocol/replaced_source", include_str!("../protocol/replaced_source.rs")),
     ("protocol/replica_migration", include_str!("../protocol/replica_migration.rs")),
+    ("protocol/replica_reads", include_str!("../protocol/replica_reads.rs")),
     ("protocol/cluster_state", include_str!("../protocol/cluster_state.rs")),
     ("protocol/command", include_str!("../protocol/command.rs")),
     ("protocol/operator", include_str!("../protocol/operator.rs")),

@@ -50,7 +50,7 @@ impl NodeState {
         | JobInput::Loaded(_)
         | JobInput::View(views::Input::Called(_, views::Call::Chosen(_))) = input
         {
-            return self.keep_unsaved(start, out);
+            return self.keep_unsaved(config, start, out);
         }
         *self = before;
         self.scratch.jobs = Default::default();
@@ -64,17 +64,17 @@ impl NodeState {
                 };
                 let cx = &mut StepContext { config, keys, out };
                 self.with_jobs(cx, |node, cx| node.fail_job(&job, &why, cx));
-                self.keep_unsaved(start, out);
+                self.keep_unsaved(config, start, out);
             }
             _ => {}
         }
     }
 
     /// Keeps a step that cannot be saved, except for what it has promised.
-    fn keep_unsaved(&mut self, start: usize, out: &mut Effects) {
+    fn keep_unsaved(&mut self, config: &Config, start: usize, out: &mut Effects) {
         if let Some(Effect::Persist { .. }) = out.0.get(start) {
             out.0.remove(start);
-            self.take_back_promise(start, out);
+            self.take_back_promise(config, start, out);
         }
     }
 
@@ -140,6 +140,7 @@ impl NodeState {
         let (was_paused, was_master, before) =
             (self.jobs_pause_writes(), self.is_master(), self.before_job_step());
         (self.scratch.successor, self.scratch.has_news) = (None, false);
+        let without_copy = self.slots_without_copy(cx.config);
         change(self, cx);
         self.trim_and_start(cx);
         self.before_sleep(start, cx);
@@ -149,6 +150,7 @@ impl NodeState {
             false => self.jobs_after(before, start, cx),
         }
         self.announce_changes(start, cx);
+        self.note_slots_without_copy(&without_copy, cx.config);
         if core::mem::take(&mut self.scratch.routes_changed) {
             cx.out.push(Effect::RoutesChanged);
         }

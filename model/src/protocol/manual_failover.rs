@@ -14,6 +14,7 @@
 //!   `hardened-pending`, `hardened-three-failovers`
 //! - **Seeded faults**: `StartsBehind` (S6)
 
+use crate::config::Config;
 use crate::effect::{Effect, To};
 use crate::input::{Delay, Dice, Timer};
 use crate::message::{Body, Header, Heartbeat, Message};
@@ -138,6 +139,19 @@ impl NodeState {
         cx.out.push(Effect::Send { to: To::SameLink, message });
     }
 
+    /// Whether this master holds reads of keys, because it has stopped all writes for a replica. It hears of
+    /// the election only after that replica may have acknowledged a write.
+    ///
+    /// - **Source**: none, Redis pauses only writes
+    /// - **Switches**: `stopped_master_holds_reads`
+    /// - **Worlds**: `hardened-manual-reads`
+    /// - **Seeded faults**: `ReadsWhileStopped` (S21)
+    pub fn holds_reads(&self, config: &Config) -> bool {
+        config.rules.stopped_master_holds_reads
+            && self.successor().is_some()
+            && !mutation!(config, ReadsWhileStopped)
+    }
+
     /// Refuses to change slots while a replica is about to replace this node. The replica takes the
     /// slots that it knows of, and would not hear of a new one in time. This node would stay master
     /// of the new slot, and the shard would have two masters.
@@ -201,9 +215,7 @@ impl NodeState {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        Address, Command, Config, Effects, Epoch, Flags, Input, Link, NoKeys, Peer, Receipt, Slot, SlotSet,
-    };
+    use crate::{Address, Command, Effects, Epoch, Flags, Input, Link, NoKeys, Peer, Receipt, Slot, SlotSet};
 
     const MASTER: u128 = 1;
     const REPLICA: u128 = 2;

@@ -22,6 +22,7 @@ pub(crate) mod publish;
 pub(crate) mod receive;
 pub(crate) mod replaced_source;
 pub(crate) mod replica_migration;
+pub(crate) mod replica_reads;
 pub(crate) mod saving;
 pub(crate) mod shard_ids;
 pub(crate) mod shard_roles;

@@ -80,7 +80,7 @@ impl NodeState {
             }
             None => {
                 let jobs = jobs.filter(|_| self.scratch.promise.whole.is_some());
-                self.take_back_promise(start, out);
+                self.take_back_promise(config, start, out);
                 // What the step has learned before its promise is kept, and may end jobs.
                 if let Some(before) = jobs {
                     self.jobs_after(before, start, &mut super::step::StepContext { config, keys, out });
@@ -94,9 +94,12 @@ impl NodeState {
 
     /// Takes back what the last step did in an election, gives back the epoch that it took, and
     /// drops the messages that announce it.
-    pub(crate) fn take_back_promise(&mut self, start: usize, out: &mut Effects) {
+    pub(crate) fn take_back_promise(&mut self, config: &Config, start: usize, out: &mut Effects) {
         if let Some((effects, before)) = self.scratch.promise.whole.take() {
             *self = *before;
+            // The slots without a copy are compared only at the end of a step.
+            self.scratch.routes_changed |= config.rules.replicas_redirect_missing_slots
+                && out.0.iter().skip(effects).any(|effect| *effect == Effect::RoutesChanged);
             out.0.truncate(effects);
             // What the step has learned before the promise is kept, and may have changed the routes.
             if core::mem::take(&mut self.scratch.routes_changed) {

@@ -63,6 +63,7 @@ impl NodeState {
         let was_held_back = self.is_held_back(config);
         let reported = self.report_that_may_change(&input, &config.rules);
         let jobs = self.jobs_before(&input);
+        let without_copy = self.slots_without_copy(config);
         match input {
             Input::Start => self.start(&mut cx),
             Input::Receive { link, message, receipt, dice } => {
@@ -110,6 +111,7 @@ impl NodeState {
             self.jobs_after(before, start, &mut cx);
         }
         self.announce_changes(start, &mut cx);
+        self.note_slots_without_copy(&without_copy, config);
         if core::mem::take(&mut self.scratch.routes_changed) {
             out.push(Effect::RoutesChanged);
         }

@@ -282,6 +282,11 @@ switches! {
         /// The source of a move executes MIGRATE, and says that no key is left, when one of its replicas
         /// has the same keys. It waits only with `imports_reach_replicas`.
         departures_reach_replicas: off on, needed world(&["H93"], "hardened-replaced-empty-source", "S6m");
+        /// A replica redirects a READONLY client to its master if it may lack keys of the slot: its master
+        /// has given the slot away, a hand-over of it is under way, or its data does not have it yet.
+        replicas_redirect_missing_slots: off on, needed world(&["H94"], "hardened-replica-reads", "S22");
+        /// A master that has stopped all writes, so that a replica can replace it, holds reads too.
+        stopped_master_holds_reads: off on, needed world(&["H95"], "hardened-manual-reads", "S21");
     }
 
     "Atomic slot migration" {

@@ -129,6 +129,12 @@ impl Lineage {
         })
     }
 
+    /// Whether a replica has data of its shard, however old. One that has begun empty, has dropped its keys,
+    /// or has those of another shard has none until its link is up.
+    pub fn has_data_of_shard(&self, has_keys: bool) -> bool {
+        self.following.is_none_or(|it| !it.is_of_other_shard && !it.is_emptied && (it.was_up || has_keys))
+    }
+
     /// Whether this replica counts as outdated because a manual failover waits for the offset of its master,
     /// and its link is not up. Only a connected replica is sure to be in the history of its master. A master
     /// that has started again may count from 0, and the old offset of its replica would seem to be enough.

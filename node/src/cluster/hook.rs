@@ -210,11 +210,15 @@ impl ClusterHook for Hook {
         let mut cluster = self.node.borrow_mut();
         match OwnSlots::parse(slots) {
             Ok(told) => {
-                let (migrating, importing) = (told.migrating.clone(), told.importing.clone());
-                drop(cluster.input(server, Input::MasterSlots(Box::new(told)), None));
+                drop(cluster.input(server, Input::MasterSlots(Box::new(told.clone())), None));
                 let core = &cluster.core;
-                let migrating = migrating.into_keys().filter(|slot| !core.migrating().contains_key(slot));
-                let importing = importing.into_keys().filter(|slot| !core.importing().contains_key(slot));
+                if let Some(slots) = core.readable_slots(&told) {
+                    server.control.replication.note_reported_slots(slots);
+                }
+                let migrating =
+                    told.migrating.into_keys().filter(|slot| !core.migrating().contains_key(slot));
+                let importing =
+                    told.importing.into_keys().filter(|slot| !core.importing().contains_key(slot));
                 cluster.lacking_open_slot = migrating.chain(importing).next();
             }
             Err(why) => {

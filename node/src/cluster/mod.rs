@@ -345,7 +345,10 @@ impl Cluster {
             Effect::Replicate(_) => server.follow(self.master_address()),
             Effect::JoinedShard => server.note_other_shard(),
             Effect::TellReplicas => server.propagate_slots(|| self.core.own_slots().to_string()),
-            Effect::StopWrites(stop) => server.hold_writes(stop),
+            Effect::StopWrites(stop) => {
+                server.control.replication.holds_reads = stop && self.core.holds_reads(&self.config);
+                server.hold_writes(stop);
+            }
             Effect::Log(note) => self.log.notice(&note.to_string()),
             Effect::RoutesChanged => {
                 server.publish_routes(self.core.route_table(&self.config));

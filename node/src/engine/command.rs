@@ -362,6 +362,14 @@ impl Command {
         self.flags & ACTS_OUTSIDE != 0
     }
 
+    /// Whether it shows keys or their values to an application. An operator's commands and counts do not.
+    pub(crate) fn reads_keys(&self) -> bool {
+        let lists = matches!(self.full_name, "keys" | "scan" | "randomkey");
+        self.uses_data()
+            && !self.has(Flag::IsShardPubSub)
+            && (self.takes_keys() || self.has(Flag::IsScript) || lists)
+    }
+
     /// Whether it deletes the keys of all slots.
     pub(crate) fn is_flush(&self) -> bool {
         matches!(self.full_name, "flushall" | "flushdb")

@@ -14,7 +14,7 @@ use super::transaction::enqueue;
 use super::{
     Blocked, Call, Command, Data, Flag, Place, ReplyMode, Server, Session, Waiting, monitor, slowlog,
 };
-use crate::replication::RequestStep;
+use crate::replication::{Replication, RequestStep};
 use crate::resp::{Args, Reply, parse_i64};
 
 /// Runs a request of a client (server.c `processCommand`). Every check before the command itself is
@@ -149,8 +149,11 @@ pub(super) fn finish_reply(session: &mut Session, reply: &mut Reply, mark: usize
 /// Whether a command waits for the end of CLIENT PAUSE.
 fn postpone(server: &mut Server<'_>, client: Place, command: &'static Command) -> bool {
     let Some(pause) = server.paused() else { return false };
+    let holds_reads = server.control.replication.holds_reads;
     let session = &mut server.control.clients[client];
-    let waits = !session.repeats && session.replica.is_none() && (pause.all || writes_now(session, command));
+    let waits = !session.repeats
+        && session.replica.is_none()
+        && (pause.all || writes_now(session, command) || holds_reads && reads_now(session, command));
     if waits {
         session.blocked = Some(Blocked { why: Waiting::Pause, until_ms: Some(pause.until_ms) });
     }
@@ -179,6 +182,16 @@ fn writes_now(session: &Session, command: &Command) -> bool {
     let queued = session.multi.as_ref().is_some_and(|m| m.may_propagate && command.has(Flag::IsExec));
     let writes = command.has(Flag::Write) || command.has(Flag::MayPropagate) || queued;
     writes && (session.multi.is_none() || command.has(Flag::RunsInMulti))
+}
+
+/// Whether a command shows keys or their values. One that is only queued shows nothing yet.
+fn reads_now(session: &Session, command: &Command) -> bool {
+    match &session.multi {
+        Some(multi) => {
+            command.has(Flag::IsExec) && multi.queue.iter().any(|(command, _)| command.reads_keys())
+        }
+        None => command.reads_keys(),
+    }
 }
 
 /// The answer to MIGRATE while writes are held after a stall. Its source is silent on the bus while it
@@ -484,7 +497,7 @@ fn accept(
     if let Some(routes) = &server.control.routes
         && !session.repeats
         && (command.takes_keys() || command.has(Flag::IsExec))
-        && let route = route(routes, server.data, session, command, args)
+        && let route = route(routes, server.data, &server.control.replication, session, command, args)
         && route != Route::Serve
         && let Some(text) = routes.error_text(route, session.is_at_main_port(&server.control.config))
     {
@@ -647,6 +660,7 @@ pub(super) fn note_refusal(server: &mut Server<'_>, reply: &mut Reply, command: 
 pub(super) fn route(
     routes: &RouteTable,
     data: &Data,
+    replication: &Replication,
     session: &Session,
     command: &'static Command,
     args: Args<'_>,
@@ -657,7 +671,9 @@ pub(super) fn route(
         migrate: command.has(Flag::IsMigrate),
         shard_pubsub: command.has(Flag::IsShardPubSub),
         asking: session.asking || command.has(Flag::Asking),
-        readonly: session.readonly,
+        readonly: session.readonly
+            && first_slot(session, command, args)
+                .is_none_or(|slot| routes.may_read_copy(slot, replication.copied(!db.is_empty()))),
     };
     let slot_of = |key: &&[u8]| crate::data::slot_of(key);
     let exists = |key: &&[u8]| db.exists(key, now);
@@ -678,13 +694,18 @@ pub(super) fn route(
 
 /// Whether the slot of a request waits for the outcome of a hand-over.
 fn is_held(routes: &RouteTable, session: &Session, command: &Command, args: Args<'_>) -> bool {
+    first_slot(session, command, args).is_some_and(|slot| routes.holds(slot))
+}
+
+/// Returns the slot of the first key of a request, or of its transaction.
+fn first_slot(session: &Session, command: &Command, args: Args<'_>) -> Option<Slot> {
     let first = match &session.multi {
         Some(multi) if command.has(Flag::IsExec) => {
             multi.queue.iter().find_map(|(command, args)| command.keys(args.args()).next())
         }
         _ => command.keys(args).next(),
     };
-    first.is_some_and(|key| routes.holds(key_slot(key)))
+    first.map(key_slot)
 }
 
 /// What Redis answers to an unknown command: its name and the first arguments, 128 bytes of each at

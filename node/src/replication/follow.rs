@@ -5,6 +5,7 @@
 //! [`super::link`] connects to the master and repeats its stream.
 
 use slotproof_model::shard::{Event, Outcome};
+use slotproof_model::{Copied, SlotSet};
 use tokio::task::{AbortHandle, spawn_local};
 
 use super::link::keep_link;
@@ -74,12 +75,29 @@ pub struct Master {
     pub(super) ack_requested: bool,
     /// The offset that the master had when it accepted this connection. Absent if it is still starting.
     pub(super) accepted_at: Option<u64>,
+    /// The slots that it has reported last, in its stream or with a dump.
+    reported_slots: Option<SlotSet>,
     task: Option<AbortHandle>,
 }
 
 /// Names a time in which a server has kept its role, and no other data has replaced its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct CurrentData(u64);
+
+impl super::Replication {
+    /// Notes the slots that the master of this server has reported.
+    pub(crate) fn note_reported_slots(&mut self, slots: SlotSet) {
+        if let Some(master) = &mut self.master {
+            master.reported_slots = Some(slots);
+        }
+    }
+
+    /// Returns what the stream of its master has brought this server.
+    pub(crate) fn copied(&self, has_keys: bool) -> Copied<'_> {
+        let reported = self.master.as_ref().and_then(|master| master.reported_slots.as_ref());
+        Copied::new(self.lineage().has_data_of_shard(has_keys), reported)
+    }
+}
 
 impl Master {
     /// The offset up to which the stream has been received.
@@ -204,6 +222,7 @@ impl Server<'_> {
             db,
             ack_requested: false,
             accepted_at: None,
+            reported_slots: None,
             task,
         });
         // From now on the stream consists of the master's bytes.

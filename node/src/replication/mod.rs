@@ -94,6 +94,8 @@ pub struct Replication {
     awaits_successor: bool,
     /// The CLIENT PAUSE that was in force before all writes had to wait.
     pause_before: Option<Pause>,
+    /// Whether the pause for a successor holds reads too.
+    pub(crate) holds_reads: bool,
     /// Keys with an expiry that clients have written to this server although it is a replica. The
     /// master does not know of them.
     own_expiring: VecDeque<(usize, Box<[u8]>)>,

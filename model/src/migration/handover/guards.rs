@@ -27,6 +27,13 @@ impl NodeState {
         held
     }
 
+    /// Returns the slots of which a hand-over may hide or delete keys at this replica, or has deleted them.
+    pub(crate) fn handed_slots(&self) -> impl Iterator<Item = Slot> {
+        let has_left = |record: &Handover| record.side == Some(Role::Source) && record.moved_at().is_some();
+        let records = self.handovers().iter().filter(move |record| record.is_open() || has_left(record));
+        records.flat_map(|record| record.terms.slots.iter())
+    }
+
     /// Whether this node may begin a full synchronisation for a replica. It may not while it has an open
     /// record: the copy would lack the record, and its node could be elected without it.
     pub fn gives_full_copies(&self) -> bool {

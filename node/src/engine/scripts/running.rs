@@ -251,7 +251,7 @@ impl Server<'_> {
         let control = &mut *self.control;
         let (routes, session) = (control.routes.as_ref()?, &control.clients[client]);
         let key = command.keys(request).next().filter(|_| !session.repeats)?;
-        match route(routes, self.data, session, command, request) {
+        match route(routes, self.data, &control.replication, session, command, request) {
             Route::Serve => {}
             Route::DownForWrites => {
                 return Some(

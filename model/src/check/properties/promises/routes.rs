@@ -109,7 +109,12 @@ impl Request<'_> {
         let Self { state, slot, kind, keys, answer, .. } = *self;
         let Some(owner) = owner(state, slot) else { return Ok(()) };
         let has_copy = master(state).is_some_and(|p| p.id == owner) && !kind.write;
-        let is_responsible = owner == state.me() || has_copy && (kind.readonly || kind.shard_pubsub);
+        // S22 judges when a replica has to redirect for a slot of a hand-over.
+        let is_handed_over = state.handovers().iter().any(|it| it.terms().slots.contains(slot));
+        let redirects = self.config.rules.replicas_redirect_missing_slots
+            && (state.not_claiming.contains(slot) || is_handed_over && matches!(answer, Route::Moved(..)));
+        let is_responsible =
+            owner == state.me() || has_copy && (kind.readonly && !redirects || kind.shard_pubsub);
         let is_here = |key: &u8| key.is_multiple_of(2) || kind.shard_pubsub || kind.migrate;
         let has_all = keys.iter().all(is_here);
         if let Some(&target) = state.migrating.get(&slot).filter(|_| is_responsible && !has_all) {

@@ -151,7 +151,8 @@ impl World {
     fn executes_reads(&self, s: &Rest, node: usize) -> bool {
         let is_loading =
             self.shape.streams && self.data(s, node).dump.as_ref().is_some_and(|it| it.is_loading);
-        let is_paused = self.holds_writes(s, node) && self.scenario.pauses_reads(node);
+        let is_paused = self.holds_writes(s, node)
+            && (self.scenario.pauses_reads(node) || self.core(s, node).holds_reads(self.config(s, node)));
         s.runs(node) && !is_loading && !is_paused
     }
 
