@@ -51,8 +51,9 @@ fn a_master_syncs_before_it_answers_and_a_replica_does_not() {
 
 #[test]
 fn a_start_loads_the_newest_files_and_converts_them() {
+    type History = (&'static str, fn(&TestServer));
     /// Each leaves `k` with the value `new` in one kind of files, and at most `old` in the other.
-    const HISTORIES: [(&str, fn(&TestServer)); 5] = [
+    const HISTORIES: [History; 5] = [
         (NO, |server| play(server, "SET k new -> +OK\nSAVE -> +OK")),
         (YES, |server| play(server, "SET k new -> +OK")),
         (YES, |server| play(server, "SET k old -> +OK\nSAVE -> +OK\nSET k new -> +OK")),
@@ -69,7 +70,7 @@ fn a_start_loads_the_newest_files_and_converts_them() {
     ];
     for (number, (before, history)) in HISTORIES.into_iter().enumerate() {
         for starts in [["", NO, YES], [NO, "", NO], [YES, NO, NO]] {
-            println!("history {number}, and then {starts:?}");
+            eprintln!("history {number}, and then {starts:?}");
             let folder = Folder::empty();
             history(&start(&folder, before));
             for (done, options) in starts.into_iter().enumerate() {

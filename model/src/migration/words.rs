@@ -266,7 +266,7 @@ fn migration(args: &[&[u8]]) -> Result<JobCommand, CommandError> {
 
 fn redis_ranges(pairs: &[&[u8]]) -> Result<SlotSet, CommandError> {
     let mut slots = SlotSet::new(SLOTS);
-    for pair in pairs.chunks_exact(2) {
+    for pair in pairs.as_chunks::<2>().0 {
         let (first, last) = (parse_slot(pair[0])?, parse_slot(pair[1])?);
         if first > last {
             return Err(text(format!("start slot number {first} is greater than end slot number {last}")));

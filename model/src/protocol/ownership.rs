@@ -101,7 +101,7 @@ impl NodeState {
             } else if self.importing.contains_key(&slot) {
                 // The import goes on from the new owner. If that is my master, the import is complete.
                 let is_mine = self.peers[me].master == Some(sender);
-                self.set_importing(slot, Some(sender).filter(|_| !is_mine));
+                self.set_importing(slot, (!is_mine).then_some(sender));
             }
             self.set_not_claiming(slot, false);
             self.save_fsync();
@@ -117,7 +117,7 @@ impl NodeState {
             }
         }
         if came_from_us > 0 && self.scratch.successor == Some(sender) && rules.stopped_master_stays_in_shard {
-            self.replaced_by = Some(sender).filter(|_| !mutation!(cx.config, ForgetsSuccessor));
+            self.replaced_by = (!mutation!(cx.config, ForgetsSuccessor)).then_some(sender);
         }
         let none_left = current.is_some_and(|c| self.peers[c].slot_count == 0);
         let all_came = || rules.follow_if_all_slots_came && claimed.len() == came_from_us;

@@ -377,7 +377,7 @@ impl NodeState {
             );
             self.save();
         }
-        let introducer = Some(beat.header.sender).filter(|_| cx.config.rules.meet_introduces_nodes);
+        let introducer = cx.config.rules.meet_introduces_nodes.then_some(beat.header.sender);
         self.gossip(introducer, beat.gossip, beat.arrival.receipt, cx);
     }
 

@@ -86,7 +86,9 @@ fn write_header(out: &mut [u8], header: &Header) {
     put(out, at::CONFIG_EPOCH, &header.config_epoch.0.to_be_bytes());
     put(out, at::OFFSET, &header.offset.to_be_bytes());
     put(out, at::SENDER, header.sender.as_bytes());
-    for (bytes, word) in out[at::SLOTS..at::MASTER].chunks_exact_mut(8).zip(header.slots.words()) {
+    for (bytes, word) in
+        out[at::SLOTS..at::MASTER].as_chunks_mut::<8>().0.iter_mut().zip(header.slots.words())
+    {
         bytes.copy_from_slice(&word.to_le_bytes());
     }
     if let Some(master) = &header.master {

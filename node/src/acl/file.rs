@@ -79,7 +79,7 @@ pub(crate) fn define(
 
 /// Replaces the file by one with these users.
 pub(crate) fn save(path: &Path, users: &Users) -> io::Result<()> {
-    let text: Vec<u8> = users.values().flat_map(|user| user.line().into_iter().chain([b'\n'])).collect();
+    let text: Vec<u8> = users.values().flat_map(|user| user.line().into_iter().chain(*b"\n")).collect();
     if text.len() as u64 > MAX_SIZE {
         return Err(io::Error::other(format!("the file would be larger than {MAX_SIZE} bytes")));
     }

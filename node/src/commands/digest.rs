@@ -123,9 +123,9 @@ fn sha1(bytes: &[u8]) -> [u8; 20] {
     end.resize(if end.len() > 56 { 128 } else { 64 }, 0);
     let length = end.len() - 8;
     end[length..].copy_from_slice(&(bytes.len() as u64 * 8).to_be_bytes());
-    for block in bytes[..whole].chunks_exact(64).chain(end.chunks_exact(64)) {
+    for block in bytes[..whole].as_chunks::<64>().0.iter().chain(end.as_chunks().0) {
         let mut words = [0u32; 80];
-        for (word, four) in words.iter_mut().zip(block.chunks_exact(4)) {
+        for (word, four) in words.iter_mut().zip(block.as_chunks::<4>().0) {
             *word = four.iter().fold(0, |word, &byte| word << 8 | u32::from(byte));
         }
         for i in 16..80 {
@@ -145,7 +145,12 @@ fn sha1(bytes: &[u8]) -> [u8; 20] {
         state.iter_mut().zip([a, b, c, d, e]).for_each(|(word, more)| *word = word.wrapping_add(more));
     }
     let mut result = [0; 20];
-    result.chunks_exact_mut(4).zip(state).for_each(|(four, word)| four.copy_from_slice(&word.to_be_bytes()));
+    result
+        .as_chunks_mut::<4>()
+        .0
+        .iter_mut()
+        .zip(state)
+        .for_each(|(four, word)| four.copy_from_slice(&word.to_be_bytes()));
     result
 }
 

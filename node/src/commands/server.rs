@@ -107,7 +107,7 @@ fn flushall(call: &mut Call<'_>) {
     // As in Redis, replicas get this command even if there were no keys.
     call.propagate_instead(call.args.iter());
     let session = call.session();
-    let client = Some(session.id).filter(|_| !session.in_exec && !session.repeats);
+    let client = (!session.in_exec && !session.repeats).then_some(session.id);
     if call.server().save_after_flush(client) {
         let why = Waiting::Disk { ignores_errors: true };
         call.session_mut().awaits_freeing = freeing == Freeing::Awaited;

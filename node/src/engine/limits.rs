@@ -28,7 +28,7 @@ impl OutputLimit {
         let words: Vec<&[u8]> = value.split(|&b| b == b' ').collect();
         let number = |word: &[u8]| parse_i64(word).unwrap_or(0).max(0);
         let of = |class: &[u8]| {
-            let four = words.chunks_exact(4).find(|four| four[0] == class);
+            let four = words.as_chunks::<4>().0.iter().find(|four| four[0] == class);
             four.map_or(Self::default(), |four| Self {
                 hard: number(four[1]) as usize,
                 soft: number(four[2]) as usize,

@@ -160,8 +160,8 @@ enum Next {
 /// The save points of the directive `save`: seconds, and changes.
 fn save_points(value: &[u8]) -> Vec<(i64, u64)> {
     let words: Vec<&[u8]> = value.split(|&b| b == b' ').collect();
-    let pair = |pair: &[&[u8]]| Some((parse_i64(pair[0])?, u64::try_from(parse_i64(pair[1])?).ok()?));
-    words.chunks_exact(2).filter_map(pair).collect()
+    let pair = |pair: &[&[u8]; 2]| Some((parse_i64(pair[0])?, u64::try_from(parse_i64(pair[1])?).ok()?));
+    words.as_chunks::<2>().0.iter().filter_map(pair).collect()
 }
 
 impl Control {

@@ -165,7 +165,7 @@ fn has_unlogged_value(dump: &Path, saved: i64, parts: &[PathBuf]) -> Option<bool
             && values.len() < MAX_KEYS
         {
             // The database of a request is not followed, so only values of the first one are compared.
-            let value = Some(hash(value.into())).filter(|_| *db == 0);
+            let value = (*db == 0).then(|| hash(value.into()));
             values.entry(hasher.hash_one(&key[..])).and_modify(|it| *it = None).or_insert(value);
         }
     })?;

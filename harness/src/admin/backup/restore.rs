@@ -183,8 +183,7 @@ fn fill(
         target.divide(database, batch, write).map(drop)
     })?;
     let advice = "Stop all clients and delete that key, or let it stay with --keep-existing";
-    let found =
-        compare(console, "Verifying the keys", contents, target, Some(advice).filter(|_| !keeps_existing));
+    let found = compare(console, "Verifying the keys", contents, target, (!keeps_existing).then_some(advice));
     // A key may be evicted during its comparison, or after it.
     if let Some(position) = evictions(target)?.iter().zip(evicted).position(|(now, before)| *now != before) {
         return Err(failed(format!(

@@ -106,7 +106,7 @@ fn settled(entry: &str, (old, new): (NodeId, NodeId), has_met: bool, access: &Ac
         let is_joining = has_met && survey.member(&new).is_none()
             || health.strangers.iter().any(|(who, whom)| [*who, *whom].contains(&new));
         let good = health.is_good();
-        last = Some(survey).filter(|_| good);
+        last = good.then_some(survey);
         Ok(if waits_for_new { !is_joining } else { good })
     };
     if has_met {

@@ -55,7 +55,7 @@ impl Player<'_> {
                 let arguments: Vec<&str> = text.split_whitespace().skip(1).collect();
                 let bounds: Vec<u16> = arguments.iter().map_while(|word| word.parse().ok()).collect();
                 let action = arguments[bounds.len()..].join(" ");
-                let mut slots = bounds.chunks_exact(2).flat_map(|range| range[0]..=range[1]);
+                let mut slots = bounds.as_chunks::<2>().0.iter().flat_map(|range| range[0]..=range[1]);
                 slots.try_for_each(|slot| self.command(at, &format!("SETSLOT {slot} {action}"), refused))?;
                 // Each may have caused a PONG, and the story means the last one.
                 std::thread::sleep(time::CRON);

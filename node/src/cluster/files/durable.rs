@@ -203,7 +203,7 @@ fn decode(part: &[u8], is_durable: bool) -> Option<Kept> {
         }
         _ => return None,
     };
-    Some(Kept { stamp: number(8)?, content: content.to_vec(), replaces, is_durable }).filter(|_| is_whole)
+    is_whole.then_some(Kept { stamp: number(8)?, content: content.to_vec(), replaces, is_durable })
 }
 
 fn checksum(header: &[u8], content: &[u8]) -> u64 {

@@ -91,8 +91,7 @@ impl Manifest {
             return Err(BAD_LINE);
         }
         let (mut name, mut seq, mut kind) = (None, 0, None);
-        for pair in words.chunks_exact(2) {
-            let [key, value] = pair else { continue };
+        for [key, value] in words.as_chunks().0 {
             match key.to_ascii_lowercase().as_slice() {
                 b"file" if value.contains(&b'/') || value.contains(&b'\\') => {
                     return Err("File can't be a path, just a filename");

@@ -161,8 +161,8 @@ impl Record {
     fn parse(at: NodeId, atomic: Atomic, job: &Value, now_ms: Option<u64>) -> Option<Self> {
         let Value::Array(pairs) = job else { return None };
         let field = |name: &str| {
-            let is_it = |pair: &&[Value]| matches!(&pair[0], Value::Bulk(key) if key == name.as_bytes());
-            pairs.chunks_exact(2).find(is_it).map(|pair| &pair[1])
+            let is_it = |pair: &&[Value; 2]| matches!(&pair[0], Value::Bulk(key) if key == name.as_bytes());
+            pairs.as_chunks::<2>().0.iter().find(is_it).map(|pair| &pair[1])
         };
         let text = |name| field(name)?.text();
         let number = |name| match field(name)? {

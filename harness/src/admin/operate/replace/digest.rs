@@ -142,7 +142,7 @@ impl Reading {
             }
             (Part::Scores(first), _) => {
                 let pairs = strings(reply)?;
-                for pair in pairs.chunks_exact(2) {
+                for pair in pairs.as_chunks::<2>().0 {
                     // Servers print a score in different ways.
                     let score: f64 = std::str::from_utf8(pair[1]).ok()?.parse().ok()?;
                     self.add_score(pair[0], score);
@@ -156,7 +156,7 @@ impl Reading {
             }
             (Part::Hash(_), _) => {
                 let (cursor, pairs) = page(reply)?;
-                pairs.chunks_exact(2).for_each(|pair| self.add(("field", pair)));
+                pairs.as_chunks::<2>().0.iter().for_each(|pair| self.add(("field", pair)));
                 let fields: Vec<Vec<u8>> = pairs.iter().step_by(2).map(|field| field.to_vec()).collect();
                 self.open.extend((!fields.is_empty()).then_some(Part::FieldExpiry(fields)));
                 self.open.extend((cursor != "0").then_some(Part::Hash(cursor)));
@@ -223,7 +223,7 @@ impl Reading {
 
 /// Returns the value that follows a name in a reply of XINFO.
 fn field<'a>(pairs: &'a [Value], name: &str) -> Option<&'a Value> {
-    pairs.chunks_exact(2).find(|pair| pair[0].text().as_deref() == Some(name)).map(|pair| &pair[1])
+    pairs.as_chunks::<2>().0.iter().find(|pair| pair[0].text().as_deref() == Some(name)).map(|pair| &pair[1])
 }
 
 /// Returns the digest of each key. A missing key has one too. `None` means that the key has changed

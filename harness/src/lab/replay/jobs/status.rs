@@ -30,8 +30,9 @@ impl Shown {
     fn read(entry: &Value) -> Option<(Self, String)> {
         let Value::Array(fields) = entry else { return None };
         let field = |names: [&str; 2]| {
-            let is_it = |pair: &&[Value]| pair[0].text().is_some_and(|name| names.contains(&name.as_str()));
-            fields.chunks_exact(2).find(is_it)?[1].text()
+            let is_it =
+                |pair: &&[Value; 2]| pair[0].text().is_some_and(|name| names.contains(&name.as_str()));
+            fields.as_chunks::<2>().0.iter().find(is_it)?[1].text()
         };
         let mut slots = Vec::new();
         for range in field(["slot_ranges", "slots"])?.split(' ') {

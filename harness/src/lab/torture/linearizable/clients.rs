@@ -85,8 +85,7 @@ impl Client {
         let error =
             replies.iter().find_map(|it| if let Value::Error(text) = it { Some(text.clone()) } else { None });
         // A node closes the connection after this error.
-        self.connection =
-            Some(connection).filter(|_| error.as_ref().is_none_or(|it| !it.starts_with("UNBLOCKED")));
+        self.connection = error.as_ref().is_none_or(|it| !it.starts_with("UNBLOCKED")).then_some(connection);
         match error {
             Some(error) if error.starts_with(IN_DOUBT) => Answer::Unknown(error),
             Some(error) => Answer::Refused(error),

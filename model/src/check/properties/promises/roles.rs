@@ -128,8 +128,8 @@ pub(super) fn following(s: &Observed<'_>) -> Kept {
     if let Some(claim) =
         s.claim().filter(|it| it.by.master == Some(head.id) && s.old.former_owners.is_empty())
     {
-        let heir = Some(claim.by.id)
-            .filter(|_| rules.stopped_master_stays_in_shard && head.slot_count < before.slot_count);
+        let heir = (rules.stopped_master_stays_in_shard && head.slot_count < before.slot_count)
+            .then_some(claim.by.id);
         need(
             s.new.replaced_by == heir.or(s.old.replaced_by),
             "does not remember which replica has taken slots of its shard",

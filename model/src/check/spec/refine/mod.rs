@@ -198,7 +198,7 @@ impl<'a> Seen<'a> {
     /// Returns the call about this job that has arrived, with its sender.
     fn received(&self) -> Option<(usize, &'a Call)> {
         let Cause::Job(JobInput::Called { from, call }) = self.step.cause else { return None };
-        Some((self.position(from)?, call)).filter(|_| call.job() == self.terms.job)
+        (call.job() == self.terms.job).then_some((self.position(from)?, call))
     }
 
     /// Returns the calls about this job that leave, each with its receiver.
