@@ -16,9 +16,12 @@ const FORM: &str =
     "a condition reads like `A.claims(0) && !B.up`, with ==, !=, <, <=, >, >=, &&, ||, ! and brackets";
 
 /// The stack on which a condition is parsed, in bytes. The parser of `cel` recurses for each link of
-/// a chain such as `a.b.c`, and has no limit for that. This size holds the longest chain in a text of
+/// a chain such as `a.b.c`. This size holds the longest chain in a text of
 /// [`MAX_TEXT_BYTES`]. Only the part that is used takes memory.
 const PARSER_STACK_BYTES: usize = 64 << 20;
+
+/// The depth at which the parser gives up. A condition meets [`MAX_CONDITION_DEPTH`] before that.
+const PARSER_DEPTH: u16 = 2 * MAX_CONDITION_DEPTH as u16;
 
 fn wrong<T>(text: impl Into<String>) -> Result<T> {
     Err(ScenarioError(text.into()))
@@ -52,7 +55,8 @@ impl Condition {
     fn parse(scenario: &Scenario, text: &str) -> Result<Self> {
         let located = |ScenarioError(why)| ScenarioError(format!("condition `{text}`: {why}"));
         // This environment has no macros: `exists` and `all` are calls like others.
-        let tree = cel::Env::default().parser().parse(text).map_err(|errors| located(syntax(&errors)))?;
+        let tree = cel::Env::default().parser().max_recursion_depth(PARSER_DEPTH).parse(text);
+        let tree = tree.map_err(|errors| located(syntax(&errors)))?;
         let mut reader = Reader { scenario, variables: Vec::new(), mentions: Mentions::default(), depth: 0 };
         let root = reader.value(&tree.expr, Type::Bool).map_err(located)?;
         if reader.mentions.facts.is_empty() {
