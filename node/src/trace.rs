@@ -40,8 +40,8 @@ pub const VERSION: u32 = 22;
 
 /// The formats of releases, each with the release that writes it. The formats 16 and 17 are read
 /// too, although no release writes them. Format 16 has the layout of format 15.
-const EARLIER: [(u32, &str); 5] =
-    [(3, "e9cefd9"), (15, "58f4022"), (18, "b8132e00"), (19, "3b75ccbe"), (20, "84a72863")];
+const EARLIER: [(u32, &str); 6] =
+    [(3, "e9cefd9"), (15, "58f4022"), (18, "b8132e00"), (19, "3b75ccbe"), (20, "84a72863"), (21, "58ce8bce")];
 
 /// Returns the release that writes an earlier format, or `None` for any other number.
 pub fn release_of(version: u32) -> Option<&'static str> {

@@ -7,7 +7,7 @@ use slotproof_model::check::world::World;
 use slotproof_model::mutation::Mutation;
 use slotproof_proofs::{built_in, pages, sets};
 
-use self::Change::{Fault, Off, Snapshots};
+use self::Change::{EverySecond, Fault, Off, Snapshots};
 use crate::files_below;
 use crate::ledger::LEDGER;
 
@@ -16,6 +16,7 @@ use crate::ledger::LEDGER;
 enum Change {
     Off(&'static str),
     Snapshots,
+    EverySecond,
     Fault(Mutation),
 }
 
@@ -27,6 +28,7 @@ const SEARCHED: &[(&str, Change, &str)] = &[
     ("hardened-empty-target-returns", Off("slotless_shards_follow"), "the shard has two masters"),
     ("hardened-old-master-dies", Off("former_owners_count"), "S11"),
     ("shard-restart-append-only", Snapshots, "S18"),
+    ("shard-master-syncs", EverySecond, "the master waits for its replica"),
     ("atomic-redis-lost-connection", Fault(Mutation::TakesSlotsAfterSnapshot), "S6"),
     ("atomic-valkey-lost-connection", Fault(Mutation::TakesSlotsAfterSnapshot), "S6"),
     ("atomic-valkey-source-dies", Fault(Mutation::TakesSlotsWithoutEpoch), "S10"),
@@ -122,6 +124,7 @@ fn the_searched_controls_fail() {
         match change {
             Off(switch) => drop(scenario.switches.insert(switch.into(), false)),
             Snapshots => scenario.streams.as_mut().expect("streams").files = DataFiles::Snapshot,
+            EverySecond => scenario.streams.as_mut().expect("streams").masters_sync = false,
             Fault(fault) => scenario.mutation = Some(fault),
         }
         // A node has this record only under the rule that reads it.

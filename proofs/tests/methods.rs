@@ -85,7 +85,11 @@ fn row(way: Way, fault: Fault) -> [String; 6] {
             }
             search(Scenario { clients: 1, ..at_masters }, &with_client, &mut cells);
             for master in ["A", "B"] {
-                search(world(Some(master)), &["S22"], &mut cells);
+                let mut at_replica = world(Some(master));
+                if fault != Fault::None && (way.1, way.2) == ("hardened", None) {
+                    at_replica.options.schedules = SCHEDULES;
+                }
+                search(at_replica, &["S22"], &mut cells);
             }
         }
     }

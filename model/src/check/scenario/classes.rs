@@ -122,8 +122,13 @@ impl Scenario {
             "split_before_sleep",
         ];
         let capacities = ["epoch_capacity", "link_capacity", "offset_capacity", "stray_capacity"];
-        let settings =
-            ["allow_replica_migration", "files", "replica_validity_factor", "require_full_coverage"];
+        let settings = [
+            "allow_replica_migration",
+            "files",
+            "masters_sync",
+            "replica_validity_factor",
+            "require_full_coverage",
+        ];
         (self.samples().into_iter().chain(self.assumptions()).chain(self.budgets()))
             .chain(reductions.map(|key| Class::Reduction.of(key)))
             .chain(capacities.map(|key| Class::Capacity.of(key)))
