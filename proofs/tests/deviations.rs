@@ -95,7 +95,16 @@ fn the_other_differences_of_the_bus_need_an_input_that_no_world_has() {
     let page = pages::read(PAGE);
     let section = page.split("\n### ").find(|it| it.starts_with("The cluster bus")).expect("the section");
     let titles = Vec::from_iter(section.split("\n- ").skip(1).map(|it| it.split("**").nth(1).unwrap_or(it)));
-    let known = ["Names", "Flags", "Roles", "Hostnames", "Node table", "Invitations", "`bind-source-addr`"];
+    let known = [
+        "A password",
+        "Names",
+        "Flags",
+        "Roles",
+        "Hostnames",
+        "Node table",
+        "Invitations",
+        "`bind-source-addr`",
+    ];
     assert_eq!(titles, known);
 }
 

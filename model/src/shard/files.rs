@@ -60,7 +60,7 @@ impl Lineage {
     }
 
     /// Whether this node, which has not joined, waits for each replica that is down. A master does so unless a
-    /// [promise](super::durability::Promise) shows that its files have each acknowledged write.
+    /// stored `Promise` shows that its files have each acknowledged write.
     ///
     /// - **Source**: none, Redis has no such rule
     /// - **Worlds**: `shard-restart-both`, `shard-silent-replica`, `shard-master-syncs`
