@@ -7,7 +7,7 @@ use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::support::script::{Heard, bulk, scripted};
-use crate::support::{done, key_of, refused, says};
+use crate::support::{done, in_doubt, key_of, refused, says};
 use slotproof::admin::reshard::{Access, Move, MoveStep, Operator, Peer};
 use slotproof_model::{BEING_REPLACED, NodeId};
 
@@ -409,7 +409,9 @@ fn a_view_that_gossip_does_not_heal_is_made_equal() -> io::Result<()> {
     let out = refused(&["check", &entry], "is not in order");
     let (a, b) = (format!("127.0.0.1:{}", ports[0]), format!("127.0.0.1:{}", ports[1]));
     says(&out, &[&format!("    {b} does not see that {a} owns [42].")]);
-    says(&done(&["fix", &entry])?, &[&format!(">>> Telling {b} that {a} owns slot 42")]);
+    // These nodes refuse the checks that would show that nothing else is wrong.
+    let out = in_doubt(&["fix", &entry], "would not be noticed")?;
+    says(&out, &[&format!(">>> Telling {b} that {a} owns slot 42")]);
     assert_eq!(times(&heard, &format!("B {told}")), 1);
     assert_eq!(times(&heard, &format!("A {told}")), 0, "the owner knows");
     done(&["check", &entry])?;
