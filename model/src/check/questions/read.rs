@@ -18,10 +18,10 @@ const FORM: &str =
 /// The stack on which a condition is parsed, in bytes. The parser of `cel` recurses for each link of
 /// a chain such as `a.b.c`. This size holds the longest chain in a text of
 /// [`MAX_TEXT_BYTES`]. Only the part that is used takes memory.
-const PARSER_STACK_BYTES: usize = 64 << 20;
+const PARSER_STACK_BYTES: usize = 256 << 20;
 
 /// The depth at which the parser gives up. A condition meets [`MAX_CONDITION_DEPTH`] before that.
-const PARSER_DEPTH: u16 = 2 * MAX_CONDITION_DEPTH as u16;
+const PARSER_DEPTH: u16 = MAX_CONDITION_DEPTH as u16 + 8;
 
 fn wrong<T>(text: impl Into<String>) -> Result<T> {
     Err(ScenarioError(text.into()))
