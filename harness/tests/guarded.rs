@@ -216,7 +216,10 @@ fn fix_does_not_bring_back_the_old_copies_of_a_promoted_replica() -> io::Result<
     let [target, successor] = [TARGET, REPLICA].map(|n| &stage.0.nodes[n]);
     target.ask("DEL {06S}0")?;
     for (option, left) in [("", 1), ("--replace", 0)] {
-        let line = format!("fix {} --yes --fix-with-unreachable-masters {option}", target.address());
+        let line = format!(
+            "fix {} --yes --accept-misplaced --fix-with-unreachable-masters {option}",
+            target.address()
+        );
         assert_eq!(stage.start(&line)?.0.wait()?.success(), left == 0);
         assert_eq!([target.ask("DBSIZE")?, successor.ask("DBSIZE")?], [KEYS - 1, left].map(Value::Int));
     }

@@ -212,7 +212,7 @@ fn the_note_of_a_departure_keeps_an_old_copy_from_returning() -> io::Result<()> 
         if !has_note {
             fs::remove_file(&note)?;
         }
-        fix_and_remove(&cluster, &["--replace"], &note)?;
+        fix_and_remove(&cluster, &["--replace", "--accept-misplaced"], &note)?;
         has_keys(&cluster.nodes[TARGET], "{a}", keys)?;
     }
     Ok(())
