@@ -33,6 +33,36 @@ fn a_default_cluster_keeps_each_write_when_all_nodes_are_killed() -> io::Result<
     survives_an_outage(&mut site, &application, [5, 4, 3, 2, 1, 0])
 }
 
+/// A replica gets no writes while it waits for a dump, and could be elected without them.
+#[test]
+#[cfg_attr(target_os = "linux", ignore = "slow")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+fn a_clean_restart_continues_the_stream_and_a_crash_delays_no_dump() -> io::Result<()> {
+    let mut site = Site::create(&slotproof(), &["--repl-ping-replica-period", "3600"])?;
+    let application = Application::start(site.client()?);
+    let name = site.cluster.nodes[0].id()?;
+    let follows = |node: &Node| {
+        node.view().is_ok_and(|all| all.iter().any(|it| it.flags.contains("myself") && it.master == name))
+    };
+    site.await_health()?;
+    let replica = site.cluster.nodes.iter().position(follows).expect("its replica");
+    for at in [0, replica] {
+        application.check()?;
+        assert!(site.cluster.nodes[at].terminate()?.success());
+        site.cluster.nodes[at].restart()?;
+        site.await_health()?;
+        let stats = site.cluster.nodes[0].ask("INFO stats")?.text().unwrap_or_default();
+        assert!(stats.contains("sync_full:0"), "{}", site.cluster.nodes[at].log()?);
+    }
+    site.cluster.nodes[replica].kill();
+    application.check()?;
+    [0, replica].into_iter().try_for_each(|at| site.cluster.nodes[at].restart())?;
+    site.await_health()?;
+    let log = site.cluster.nodes[0].log()?;
+    assert!(log.contains("Starting BGSAVE") && !log.contains("Delay next BGSAVE"), "{log}");
+    application.check().map(drop)
+}
+
 /// Follows "Upgrade a running cluster" of the manual.
 fn upgraded(options: &[&str]) -> io::Result<(Site, Application)> {
     let old = std::env::var("SLOTPROOF_RELEASE_58CE8BCE").expect("scripts/build-releases sets it");

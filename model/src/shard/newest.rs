@@ -32,6 +32,12 @@ pub struct Found {
 }
 
 impl Found {
+    /// Whether both kinds of files have the same data. Then the place that the snapshot names in the
+    /// replication stream is that of the append-only file too, and the stream can continue there.
+    pub fn have_same_data(&self) -> bool {
+        self.snapshot == Some(Some(Source::Logged)) && self.snapshot_follows && !self.journal_is_later
+    }
+
     /// Returns the files to load. `directive` is the value of `appendonly`, if the configuration has one.
     pub fn newest(&self, directive: Option<Kind>) -> Kind {
         use Source::{Logged, Written};
@@ -46,8 +52,8 @@ impl Found {
             (None, None) => return wanted,
         };
         match (snapshot, log) {
-            // Both have the same data, so no conversion is needed.
-            (Some(Logged), _) if self.snapshot_follows && !self.journal_is_later => wanted,
+            // No conversion is needed.
+            _ if self.have_same_data() => wanted,
             _ if self.snapshot_follows => Kind::Snapshot,
             (Some(Written), _) if self.snapshot_is_later => Kind::Snapshot,
             // A rewrite with `appendonly no` may have begun before the snapshot, and ended after it.

@@ -83,6 +83,7 @@ impl Server {
         found.snapshot_follows = self.snapshot.is_some_and(|it| it.follows);
         let (in_snapshot, in_log) =
             (self.snapshot.map_or(0, |it| it.writes), self.log.map_or(0, |it| it.writes));
+        assert!(!found.have_same_data() || self.log.is_none() || in_snapshot == in_log);
         let mut next = Self { saving: None, ..self };
         if rule(&found, directive) == Kind::Log {
             (next.writes, next.appending) = (in_log, Appending::On);

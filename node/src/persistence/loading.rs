@@ -83,8 +83,14 @@ pub async fn load_rdb(shared: &Shared, file: &mut FileReader, rules: LoadRules) 
 
 /// Loads the newest saved data before clients get any. An error ends the start.
 pub(crate) async fn load_at_start(shared: &Shared) -> Result<(), String> {
-    if shared.borrow_mut().control.newest_files()? == Kind::Log {
-        return load_aof(shared).await;
+    let (kind, position) = shared.borrow_mut().control.newest_files()?;
+    if kind == Kind::Log {
+        load_aof(shared).await?;
+        let mut engine = shared.borrow_mut();
+        if let Some(position) = position.filter(|_| !engine.control.aof.was_cut) {
+            engine.server().resume_stream(&position);
+        }
+        return Ok(());
     }
     shared.borrow_mut().control.survey_files(None)?;
     let begun = Instant::now();

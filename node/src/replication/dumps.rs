@@ -259,9 +259,20 @@ impl Server<'_> {
         let since = |&place: &Place| self.control.clients[place].replica.as_ref().map(|r| r.since_ms);
         let Some(first) = waiting.iter().filter_map(since).min() else { return };
         let most = usize::try_from(config.int(key::REPL_DISKLESS_SYNC_MAX_REPLICAS)).unwrap_or(0);
-        let delay = config.int(key::REPL_DISKLESS_SYNC_DELAY).saturating_mul(1000);
+        let delay = self.dump_delay_seconds().saturating_mul(1000);
         if !config.yes(key::REPL_DISKLESS_SYNC) || most > 0 && waiting.len() >= most || now - first >= delay {
             self.start_dump_for_replicas();
+        }
+    }
+
+    /// Returns how long a dump waits for further replicas. By default a master that has started from its files
+    /// does not wait: its replicas have old data, with which they could be elected meanwhile.
+    pub(super) fn dump_delay_seconds(&self) -> i64 {
+        let (config, start) = (&self.control.config, self.control.replication.lineage().start());
+        let has_restarted = start.is_some_and(|it| matches!(it.origin, Origin::At { .. }));
+        match has_restarted && !config.is_given(key::REPL_DISKLESS_SYNC_DELAY) {
+            true => 0,
+            false => config.int(key::REPL_DISKLESS_SYNC_DELAY),
         }
     }
 

@@ -372,10 +372,7 @@ impl Server<'_> {
             if !self.join_dump(client) {
                 self.control.log.notice("Current BGSAVE has socket target. Waiting for next BGSAVE for SYNC");
             }
-        } else if config.yes(key::REPL_DISKLESS_SYNC)
-            && has_eof
-            && config.int(key::REPL_DISKLESS_SYNC_DELAY) > 0
-        {
+        } else if config.yes(key::REPL_DISKLESS_SYNC) && has_eof && self.dump_delay_seconds() > 0 {
             log.notice("Delay next BGSAVE for diskless SYNC");
             self.start_due_dump();
         } else {

@@ -265,6 +265,11 @@ impl Aof {
         self.fsync = Fsync::of(self.directive, is_master);
     }
 
+    /// Whether no write is on its way to the file.
+    pub(crate) fn has_written_all(&self) -> bool {
+        self.gathered.is_empty() && self.flights.is_empty()
+    }
+
     /// Whether a start would find an append-only file that this process has loaded or written.
     pub(crate) fn has_files(&self) -> bool {
         !self.manifest.is_empty()

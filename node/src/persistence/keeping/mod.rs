@@ -133,11 +133,13 @@ impl Control {
         let follows = Stamp::of_log(&directory, &manifest);
         let covers = follows.filter(|_| self.fate_of_log(&directory, &manifest) == Fate::Replace);
         let log = self.aof.facts();
-        let source = Some(if log.is_whole() && !log.is_failing { Source::Logged } else { Source::Written });
+        let is_logged = log.is_whole() && !log.is_failing;
+        // If a crash keeps the last writes from the append-only file, the two differ.
+        let is_comparable = !is_logged || self.aof.has_written_all();
         Installer {
-            source,
-            covers,
-            follows,
+            source: Some(if is_logged { Source::Logged } else { Source::Written }),
+            covers: covers.filter(|_| is_comparable),
+            follows: follows.filter(|_| is_comparable),
             stores: self.stores_register() || covers.is_some(),
             ..self.installer()
         }

@@ -13,6 +13,7 @@ use crate::config::key;
 use crate::data::EncodingLimits;
 use crate::disk::{File, boot_number};
 use crate::engine::{Control, Server};
+use crate::persistence::StreamPosition;
 use crate::persistence::aof::Directory;
 use crate::persistence::journal::files_with;
 use crate::rdb::{Item, RdbReader};
@@ -21,38 +22,55 @@ use crate::resp::parse_i64;
 /// The fields of an RDB file are within this number of bytes.
 const HEAD_BYTES: u64 = 4096;
 
-/// Returns when an RDB file was begun, as Unix time in seconds. A copy keeps this time.
-fn begun_unix(path: &Path) -> Option<i64> {
+/// Returns a field at the start of an RDB file.
+fn field_of(path: &Path, wanted: &str) -> Option<Vec<u8>> {
     let (mut head, mut reader) = (Vec::new(), RdbReader::new(EncodingLimits::default(), false));
     File::open(path).and_then(|file| file.take(HEAD_BYTES).read_to_end(&mut head)).ok()?;
     reader.feed(&head);
     while let Ok(Some(Item::Field { name, value })) = reader.read_item() {
-        if *name == *b"ctime" {
-            return parse_i64(&value);
+        if *name == *wanted.as_bytes() {
+            return Some(value.to_vec());
         }
     }
     None
 }
 
+/// Returns when an RDB file was begun, as Unix time in seconds. A copy keeps this time.
+fn begun_unix(path: &Path) -> Option<i64> {
+    parse_i64(&field_of(path, "ctime")?)
+}
+
+fn position_of(path: &Path) -> Option<StreamPosition> {
+    let number = |name| parse_i64(&field_of(path, name)?);
+    let id = String::from_utf8(field_of(path, "repl-id")?).ok().filter(|id| id.len() == 40)?;
+    Some(StreamPosition {
+        id,
+        offset: number("repl-offset")?,
+        db: number("repl-stream-db")?.try_into().ok()?,
+    })
+}
+
 impl Control {
-    /// Reads the register, and returns the files that this start loads. An error ends the start.
-    pub(in crate::persistence) fn newest_files(&mut self) -> Result<Kind, String> {
+    /// Reads the register, and returns the files that this start loads. Beside them is the position in the
+    /// replication stream that the snapshot names, if it has the data of the append-only file. An error ends the start.
+    pub(in crate::persistence) fn newest_files(&mut self) -> Result<(Kind, Option<StreamPosition>), String> {
         let (place, name) = (std::env::current_dir().unwrap_or_default(), self.config.text(key::DBFILENAME));
         let (path, register) = (place.join(&*name), Register::read(place.join(format!("{name}.own")))?);
         let wanted = if self.config.yes(key::APPENDONLY) { Kind::Log } else { Kind::Snapshot };
         let directory =
             Directory::new(self.config.bytes(key::APPENDDIRNAME), self.config.bytes(key::APPENDFILENAME));
-        let kind = match find_log(&directory).filter(|_| !directory.is_in_use(&self.aof.locks)) {
+        let newest = match find_log(&directory).filter(|_| !directory.is_in_use(&self.aof.locks)) {
             // Loading says what is wrong with these files.
-            Some(None) => wanted,
+            Some(None) => (wanted, None),
             log => {
                 self.saves.keeper.has_log = log.is_some();
                 let found = self.found_files(&register, &path, log.flatten());
-                found.newest(self.config.is_given(key::APPENDONLY).then_some(wanted))
+                let kind = found.newest(self.config.is_given(key::APPENDONLY).then_some(wanted));
+                (kind, found.have_same_data().then(|| position_of(&path)).flatten())
             }
         };
         lock(&self.saves.keeper.shared).register = register;
-        Ok(kind)
+        Ok(newest)
     }
 
     fn found_files(&self, register: &Register, path: &Path, log: Option<Log>) -> Found {
