@@ -323,8 +323,8 @@ fn masters_that_are_gone_are_replaced_on_request(kinds: [&Program; 2]) -> io::Re
     refused(&["failover", &second, "--force"], "only 1 of 3 masters answer, and 2 have to vote for it");
     done(&["failover", &second, "--takeover"])?;
     done(&["failover", &third, "--takeover"])?;
-    for master in 0..3 {
-        cluster.nodes[master].restart()?;
+    for master in &mut cluster.nodes[..3] {
+        master.restart()?;
     }
     cluster.wait("the old masters are replicas", |c| {
         c.nodes[..3].iter().try_fold(true, |all, node| Ok(all && role(node)?.as_deref() == Some("slave")))
