@@ -184,6 +184,7 @@ fn at_the_limit_no_end_is_cut_off() {
 fn a_restart_loop_keeps_a_directory_once() {
     let folder = Folder::empty();
     play(&folder.start(AOF), "SET backup 1 -> +OK");
+    folder.write("dump.rdb", backup());
     for _ in 0..3 {
         play(
             &folder.start("--rdb-key-save-delay 100000000"),

@@ -20,11 +20,11 @@ fn log_in(server: &TestServer) -> TestClient {
 fn takes_over(program: Command, by_signal: bool, rights: &str) {
     // No failure is detected within this node timeout.
     let options = ["--cluster-node-timeout", "600000", "--shutdown-on-sigterm", "failover safe"];
-    let (mut master, bus) = TestServer::start_node(&[&LOGIN[..], &options].concat());
-    let folder = Folder::empty();
+    let (mut master, _) = TestServer::start_node(&[&LOGIN[..], &options].concat());
+    let (folder, bus) = (Folder::empty(), free_port());
     let (mut command, port) = folder.command(program);
     command.args(LOGIN).args(&options[..2]);
-    command.args(["--cluster-enabled", "yes", "--cluster-port", &free_port().to_string()]);
+    command.args(["--cluster-enabled", "yes", "--cluster-port", &bus.to_string()]);
     let replica = TestServer::spawn(command, port);
     let (mut at_master, mut at_replica) = (log_in(&master), log_in(&replica));
     for client in [&mut at_master, &mut at_replica] {
@@ -32,7 +32,8 @@ fn takes_over(program: Command, by_signal: bool, rights: &str) {
         assert_eq!(client.run("CONFIG SET masteruser copier"), "+OK");
     }
     assert_eq!(at_master.run("CLUSTER ADDSLOTSRANGE 0 16383"), "+OK");
-    assert_eq!(at_replica.run(&format!("CLUSTER MEET 127.0.0.1 {} {bus}", master.port)), "+OK");
+    // Another server cannot prove the password, so the member has to meet it.
+    assert_eq!(at_master.run(&format!("CLUSTER MEET 127.0.0.1 {port} {bus}")), "+OK");
     let follow = format!("CLUSTER REPLICATE {}", at_master.run("CLUSTER MYID").trim_matches('"'));
     wait_for("the replica knows the slots", || at_replica.run("CLUSTER NODES").contains("0-16383"));
     wait_for("the replica follows", || at_replica.run(&follow) == "+OK");

@@ -10,7 +10,7 @@ use crate::support::folder::Folder;
 use crate::support::{TestServer, field, play, wait_for};
 
 const JOURNAL: &str = "dump.rdb.import-d5184c4fde3b06c901b751f1968415ab9f7a14f1";
-/// The nodes `b` and `c`. A restarted master gives way to its replica.
+/// The nodes `b` and `c`.
 const MEMBERS: &str = "3bac1bb2ec62c8ddc019f7e4a37983687d09ef23,ac142e7c3959a9de78adb9ddafc7aeeb7eef056f";
 
 fn files_of(node: &str, names: &[impl AsRef<str>]) -> Folder {
@@ -61,10 +61,16 @@ fn a_linearizable_cluster_goes_on_with_its_views_and_copies() {
     let nodes = start_nodes("0.1.3/views", names, &folders, &options);
     let is_ready = |node: &TestServer| field(&mut node.client(), "CLUSTER INFO", "cluster_view_ready") == "1";
     wait_for("all nodes are members", || nodes.iter().all(is_ready));
-    let [_, b, _, d] = &nodes;
-    play(d, r#"GET {d}stays -> "1""#);
-    play(b, r#"GET {a}count -> "8""#);
-    has_moved_keys(b);
-    let text = b.client().run("CLUSTER INFO");
-    assert!(text.contains("cluster_linearizable:on") && text.contains(MEMBERS), "{text}");
+    // The member with the longer file is the master of its shard.
+    let is_master = |node: &&TestServer| field(&mut node.client(), "INFO replication", "role") == "master";
+    let [a, b, c, d] = &nodes;
+    let [source, target] = [[a, d], [b, c]].map(|shard| shard.into_iter().find(is_master).expect("a master"));
+    play(source, r#"GET {d}stays -> "1""#);
+    play(target, r#"GET {a}count -> "8""#);
+    has_moved_keys(target);
+    let text = target.client().run("CLUSTER INFO");
+    let swapped = Vec::from_iter(MEMBERS.rsplit(',')).join(",");
+    let has_members =
+        [MEMBERS, &swapped].iter().any(|it| text.contains(&format!("cluster_view_members:{it}")));
+    assert!(text.contains("cluster_linearizable:on") && has_members, "{text}");
 }
