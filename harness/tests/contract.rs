@@ -290,9 +290,7 @@ fn a_check_that_is_refused_denies_success() -> io::Result<()> {
     cluster.wait("the master serves", |_| Ok(master.ask("SET key 1").is_ok()))?;
     master.ask("ACL SETUSER default -dbsize")?;
     crate::support::in_doubt(&["fix", &entry, "--yes"], "refused-request")?;
-    master.ask("ACL SETUSER default +dbsize resetchannels")?;
-    crate::support::in_doubt(&["fix", &entry, "--yes"], "be made.\nIt is not known whether another run")?;
-    master.ask("ACL SETUSER default allchannels -info")?;
+    master.ask("ACL SETUSER default +dbsize -info")?;
     crate::support::in_doubt(&["add-node", &new, &entry], "grant +info").map(drop)
 }
 

@@ -9,7 +9,7 @@ use slotproof::lab::cluster::{Node, Program};
 use slotproof::lab::tools::run;
 
 use super::{KEYS, REPLICA, SOURCE, Stage, TARGET, on_each_server, words};
-use crate::support::{LIMIT, done, in_doubt, redis_8, refused, says, tool, valkey};
+use crate::support::{LIMIT, done, redis_8, refused, says, tool, valkey};
 
 /// Writes keys with this prefix and values of this length.
 fn fill(node: &Node, prefix: &str, keys: usize, bytes: usize) -> io::Result<()> {
@@ -74,12 +74,7 @@ fn a_master_that_refuses_writes_for_lack_of_memory_gives_its_slot() -> io::Resul
         let source = &stage.0.nodes[SOURCE];
         source.ask("CONFIG SET maxmemory 1")?;
         assert!(source.ask("SET {06S}more v").is_err_and(|e| e.to_string().contains("OOM")));
-        let line = stage.reshard("--accept-crashes");
-        // A full node of Redis 8 refuses the subscription that excludes another run.
-        match source.ask("SUBSCRIBE channel") {
-            Ok(_) => done(&words(&line))?,
-            Err(_) => in_doubt(&words(&line), "another run")?,
-        };
+        done(&words(&stage.reshard("--accept-crashes")))?;
         assert_eq!(stage.0.nodes[REPLICA].ask("DBSIZE")?, Value::Int(KEYS));
         stage.has_all_keys(TARGET)
     })

@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use std::sync::Mutex;
 
 use crate::support::script::{Heard, bulk, scripted};
-use crate::support::{LIMIT, PLAN_LIMIT, checked, in_doubt, key_of, slotproof, started, tool};
+use crate::support::{LIMIT, PLAN_LIMIT, checked, done, key_of, slotproof, started, tool};
 use slotproof::admin::resp::Value;
 use slotproof::lab::cluster::{Cluster, Program};
 use slotproof::lab::tools::run;
@@ -136,9 +136,9 @@ fn a_reshard_follows_its_plan(program: &Program) -> io::Result<()> {
         let explored: Vec<String> = world.operators[0].script.iter().map(|line| outline(line)).collect();
         assert_eq!((explored.len(), recorded.sent()), (7, vec![]), "{explored:?}");
 
-        // The recording servers refuse the subscriptions of the claim and of the barrier.
+        // The recording servers refuse the subscription of the barrier.
         let words = ["reshard", &recorded.entry, "--yes", "--accept-crashes", "--accept-risk", "unchecked"];
-        in_doubt(&[&words, &change[..]].concat(), "another run")?;
+        done(&[&words, &change[..]].concat())?;
         let mut sent = recorded.sent();
         assert_eq!(sent.pop().as_deref(), Some(EPOCHS), "the verdict reads CLUSTER INFO of each node");
         if matches!(program, Program::Redis) {

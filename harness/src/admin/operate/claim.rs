@@ -4,7 +4,7 @@
 //! runs, the one that counts last sees the other. A subscription writes no key, ends with its
 //! process, and is exempt from the directive `timeout`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
 use std::io;
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
@@ -30,8 +30,7 @@ const RENEWAL: Duration = Duration::from_secs(1);
 pub(super) struct Claim(BTreeMap<NodeId, Option<Sender<()>>>);
 
 impl Claim {
-    /// Claims further nodes. Returns whether it had to wait for another run. `unchecked` gets a sentence
-    /// if the user may not claim a node.
+    /// Claims further nodes. Returns whether it had to wait for another run.
     ///
     /// # Errors
     /// When that run does not end in time, or a node does not answer.
@@ -40,7 +39,6 @@ impl Claim {
         console: &mut dyn Console,
         nodes: &Addresses,
         access: &Access,
-        unchecked: &mut BTreeSet<String>,
     ) -> io::Result<bool> {
         let new = Vec::from_iter(nodes.iter().filter(|(id, _)| !self.0.contains_key(id)));
         let deadline = Instant::now() + WAIT_LIMIT;
@@ -65,12 +63,10 @@ impl Claim {
             thread::park_timeout(Duration::from_millis(100 + RandomState::new().hash_one(0) % 900));
         };
         if held.iter().any(|it| it.as_ref().is_none_or(|it| it.channel != CHANNEL)) {
-            let text = format!(
+            console.warn(format_args!(
                 "It is not known whether another run changes these shards. To exclude that, grant \
                  +subscribe +pubsub|numsub &{CHANNEL}."
-            );
-            console.warn(format_args!("{text}"));
-            unchecked.insert(text);
+            ));
         }
         for ((id, _), subscription) in new.into_iter().zip(held) {
             self.0.insert(*id, subscription.map(|it| it.keep(access.clone())).transpose()?);

@@ -67,7 +67,7 @@ impl Run {
         }
         let mut claimed = claimed.clone();
         claimed.retain(|id, _| seen.contains_key(id) || !new.contains_key(id));
-        let has_waited = self.claim.extend(console, &claimed, &self.access, &mut self.unchecked)?;
+        let has_waited = self.claim.extend(console, &claimed, &self.access)?;
         self.before.extend(seen);
         if has_waited {
             // The other run answers for what it has changed.
@@ -119,7 +119,7 @@ impl Run {
             return Ok(None);
         }
         let mut nodes = look()?.addresses();
-        self.claim.extend(console, &nodes, &self.access, &mut self.unchecked)?;
+        self.claim.extend(console, &nodes, &self.access)?;
         let now = look()?;
         nodes.retain(|id, _| self.intent.nodes.contains(id));
         self.claim.retain(&nodes);
