@@ -2,6 +2,7 @@
 //! copy of another node's files.
 
 mod by_hand;
+mod crashes;
 mod journal;
 mod reported;
 mod unknown;

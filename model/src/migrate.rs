@@ -10,7 +10,6 @@
 //! instead.
 
 pub use crate::protocol::replaced_source::SourceClaim;
-pub use crate::shard::confirmation::may_confirm;
 
 /// One run of MIGRATE, from the first attempt to the answer.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

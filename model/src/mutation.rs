@@ -117,6 +117,15 @@ pub enum Mutation {
     /// A replica takes the dump of a master that has lost writes, and does not save its own data
     /// first. Breaks: some node keeps each confirmed write (S19).
     OverwritesLostWrites,
+    /// A former master takes the dump of its successor, and does not save the writes that only it has (as in
+    /// Slotproof 0.1.3). Breaks: some node keeps each confirmed write (S19).
+    OverwritesOwnWrites,
+    /// The append-only file of a master names the place after its next write. Breaks: replicas never
+    /// diverge from their master (S17).
+    MarksNextWrite,
+    /// A master acknowledges a step of a move as soon as one of its replicas has it (as in Slotproof
+    /// 0.1.3). Breaks: only replication lag loses writes (S6m).
+    OneReplicaSuffices,
     /// A master whose files may lack writes joins while its replica is down (as in Slotproof 0.1.3).
     /// Breaks: the master serves each confirmed write (S18).
     JoinsWithoutReplica,

@@ -29,7 +29,9 @@ fn a_replica_is_awaited_until_it_is_fail() {
     assert!(confirms(&[]));
     assert!(!confirms(&[(Listed, NoStream)]), "it is not connected");
     assert!(!confirms(&[(Listed, NotYet)]));
-    assert!(confirms(&[(Listed, NotYet), (Listed, Yes)]));
+    assert!(!confirms(&[(Listed, NotYet), (Listed, Yes)]), "either may be elected");
+    assert!(!confirms(&[(Listed, NoStream), (Listed, Yes)]) && !confirms(&[(Listed, NotYet), (Failed, Yes)]));
+    assert!(confirms(&[(Listed, Yes), (Listed, Yes), (Failed, NoStream), (Unlisted, NotYet)]));
     assert!(confirms(&[(Failed, NotYet)]), "its connection may outlast it");
     assert!(!confirms(&[(Failed, NotYet), (Listed, NoStream)]));
 }
@@ -38,6 +40,7 @@ fn a_replica_is_awaited_until_it_is_fail() {
 fn an_unlisted_stream_does_not_speak_for_a_connected_replica() {
     assert!(!confirms(&[(Listed, NotYet), (Unlisted, Yes)]));
     assert!(confirms(&[(Listed, NoStream), (Unlisted, Yes)]), "the replica may be behind a NAT");
+    assert!(!confirms(&[(Listed, NoStream), (Listed, NoStream), (Unlisted, Yes)]), "it speaks for only one");
     assert!(!confirms(&[(Unlisted, NotYet)]), "the bus may not have named a new replica yet");
 }
 

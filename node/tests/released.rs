@@ -14,6 +14,7 @@ mod of_3b75ccbe;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
+use slotproof_model::shard::Tail;
 use slotproof_model::wire::{PeerProgram, decode};
 use slotproof_model::{Body, Epoch, FileReport, Flags, Heartbeat, Progress};
 use slotproof_node::data::EncodingLimits;
@@ -224,7 +225,7 @@ fn the_append_only_directory_of_58f4022_is_loaded() {
     let mut reader = AofReader::new(0, 1 << 20);
     reader.feed(&folder.read(INCREMENTAL));
     while reader.read().expect("no damage") {}
-    let (mark, is_last) = reader.annotation().expect("a mark");
+    let (mark, is_last) = (reader.annotation().expect("a mark"), reader.tail(false) == Tail::Empty);
     assert_eq!((Origin::parse(mark), is_last), (Some(at("51071a2b3113c8a690f8", 14)), true));
     has_data_of_58f4022(&folder.start("--appendonly yes"));
 }

@@ -128,6 +128,9 @@ seeded_faults! {
         s18_when_a_replica_loads_during_a_forced_failover: "loads-during-failover", "S18";
         s18_when_a_master_joins_without_its_replica: "joins-without-replica", "S18";
         s19_when_lost_writes_are_overwritten: "overwrites-lost-writes", "S19";
+        s19_when_a_former_master_overwrites_its_writes: "overwrites-own-writes", "S19";
+        s17_when_a_file_names_the_next_write: "marks-next-write", "S17";
+        s6m_when_one_replica_suffices: "one-replica-suffices", "S6m";
         s21_when_a_stopped_master_reads: "reads-while-stopped", "S21";
         s22_when_a_replica_serves_a_slot_that_has_left: "serves-left-slot", "S22";
         s22_when_migrating_deletes_the_keys: "drop-keys-on-migrating-replica", "S22";

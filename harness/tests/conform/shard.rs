@@ -99,14 +99,14 @@ fn forged(from: &Path, to: &Path, forge: Forgery) -> io::Result<bool> {
 const FORGERIES: [(&str, Forgery); 8] = [
     // The node has changed its history outside of the core.
     ("the result of", |record| {
-        let Some(ShardEvent::Step { event: Event::Promoted(_), after, .. }) = record else { return false };
+        let Some(ShardEvent::Step { event: Event::Succeeds(_), after, .. }) = record else { return false };
         let (stream, lineage) = &mut **after;
         lineage.step(stream, Event::Renamed(Seed::new(1, 1)));
         true
     }),
     // The stream has gone back.
     ("the offset of the stream differs", |record| {
-        let Some(ShardEvent::Step { event: Event::Promoted(_), stream, .. }) = record else { return false };
+        let Some(ShardEvent::Step { event: Event::Succeeds(_), stream, .. }) = record else { return false };
         std::mem::take(&mut stream.offset) > 0
     }),
     // A master continues the stream of another history.

@@ -58,6 +58,7 @@ const SOURCES: &[(&str, &str)] = &[
     ("shard/waking", include_str!("../shard/waking.rs")),
     ("shard/lineage", include_str!("../shard/lineage.rs")),
     ("shard/sync", include_str!("../shard/sync.rs")),
+    ("shard/own_writes", include_str!("../shard/own_writes.rs")),
     ("shard/files", include_str!("../shard/files.rs")),
     ("route", include_str!("../route.rs")),
     ("shard/admission", include_str!("../shard/admission.rs")),

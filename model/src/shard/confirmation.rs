@@ -1,5 +1,5 @@
 //! Replies that wait for a replica, because they rely on the place of a key or of a slot. A master holds
-//! these replies until a replica has the step:
+//! these replies until its replicas have the step:
 //!
 //! - The target of a migration confirms that a key has arrived. The source deletes its copy then.
 //! - The source answers ASK, because it does not have the key. A client may write the key at the
@@ -7,7 +7,7 @@
 //! - SETSLOT NODE gives a slot to the node (rule `own_slots_before`).
 //! - The source opens a slot, sends keys, or says that none is left (rule `confirms_departures`).
 //!
-//! The master waits for each replica that it has not marked FAIL, and one of them is enough. **At the time
+//! The master waits for each replica that it has not marked FAIL, because any of them may be elected. **At the time
 //! limit the reply becomes an error**, and a target deletes the keys that it has not confirmed. A master
 //! that is replaced meanwhile closes the connection.
 //!
@@ -15,13 +15,12 @@
 //! - **Switches**: `imports_reach_replicas`
 //! - **Worlds**: `failover-moved-key`, `hardened-moved-key`, `failover-old-copy`,
 //!   `hardened-old-copy`, `slow-replica-import`, `slow-replica-ask`, `slow-replica-setslot`,
-//!   `slow-replica-departure`
-//! - **Seeded faults**: `ConfirmsAtTimeLimit` (S6m)
+//!   `slow-replica-departure`, `hardened-moved-key-two-replicas`
+//! - **Seeded faults**: `ConfirmsAtTimeLimit` (S6m), `OneReplicaSuffices` (S6m)
 
 use crate::config::Config;
 use crate::protocol::command::{Command, SetSlot};
 use crate::protocol::step::mutation;
-use crate::rules::Rules;
 use crate::state::NodeState;
 use crate::types::id::NodeId;
 
@@ -122,8 +121,7 @@ pub enum Verdict {
 /// Decides over a reply. The shell asks when the reply is due, and again after each change until the
 /// verdict is no longer [`Verdict::Hold`]. Offsets, clocks and the texts of errors stay in the shell.
 pub fn decide(config: &Config, wait: &Wait) -> Verdict {
-    let (awaited, informed) = count(&wait.replicas);
-    let is_confirmed = may_confirm(&config.rules, awaited, informed);
+    let is_confirmed = !config.rules.imports_reach_replicas || have_step(config, &wait.replicas);
     let is_import = wait.subject == Subject::Import;
     let is_departure = wait.subject == Subject::Departure;
     match wait.phase {
@@ -141,12 +139,6 @@ pub fn decide(config: &Config, wait: &Wait) -> Verdict {
         Phase::Overdue if !(is_import && wait.is_nested) => Verdict::Refuse,
         Phase::Overdue | Phase::Abandoned => Verdict::Abort,
     }
-}
-
-/// Whether a master may acknowledge a step of a move: it waits for no replica, or one replica has the
-/// step. `replicas` is the number of those that it waits for, and `informed` of those that have the step.
-pub const fn may_confirm(rules: &Rules, replicas: usize, informed: usize) -> bool {
-    !rules.imports_reach_replicas || replicas == 0 || informed > 0
 }
 
 /// Whether the target deletes a key of an import that has failed. The source keeps its copy, so the
@@ -177,7 +169,7 @@ pub fn time_limit_ms(subject: Subject, node_timeout_ms: u64, imported_bytes: u64
     }
 }
 
-/// Whether a MIGRATE must ask the replicas again although one has confirmed it. Writes to its slot wait only
+/// Whether a MIGRATE must ask the replicas again although they have confirmed it. Writes to its slot wait only
 /// until `writes_wait_until_ms`, and the answer says nothing about those that were let in since.
 #[doc(hidden)]
 pub const fn is_outdated(is_confirmed: bool, writes_wait_until_ms: i64, now_ms: i64) -> bool {
@@ -242,18 +234,19 @@ impl Replica {
     }
 }
 
-/// Returns the number of replicas that a master waits for, and of those that have the step.
+/// Whether each replica that a master waits for has the step.
 ///
 /// A master cannot see whether a replica runs. So it waits for each one in its table until that is
-/// marked FAIL: also for one that is silent, is not connected, or takes a dump. It also waits for a stream
-/// that is not in its table, which may be that of a new replica. Such a stream may be that of a backup
-/// tool too, so it confirms nothing while a replica of the table is connected.
-fn count(replicas: &[Replica]) -> (usize, usize) {
-    let is_connected =
-        |it: &Replica| it.listing == Listing::Listed && it.acknowledged != Acknowledged::NoStream;
-    let counts = |it: &&Replica| it.listing != Listing::Unlisted || !replicas.iter().any(is_connected);
-    let awaited = replicas.iter().filter(|it| it.listing != Listing::Failed).count();
-    (awaited, replicas.iter().filter(|it| it.acknowledged == Acknowledged::Yes).filter(counts).count())
+/// marked FAIL: also for one that is silent, is not connected, or takes a dump. A stream that is not in its
+/// table may be that of a listed replica behind a NAT, so it stands for one that seems not to be connected.
+/// It may be that of a new replica too, so the master waits for it if no other one has the step.
+fn have_step(config: &Config, replicas: &[Replica]) -> bool {
+    let count = |listing, has| replicas.iter().filter(|it| **it == Replica::new(listing, has)).count();
+    let is_any_informed = replicas.iter().any(|it| it.acknowledged == Acknowledged::Yes);
+    let are_all_informed = count(Listing::Listed, Acknowledged::NotYet) == 0
+        && count(Listing::Listed, Acknowledged::NoStream) <= count(Listing::Unlisted, Acknowledged::Yes);
+    replicas.iter().all(|it| it.listing == Listing::Failed)
+        || is_any_informed && (are_all_informed || mutation!(config, OneReplicaSuffices))
 }
 
 /// A replica in the table of nodes of its master.

@@ -4,22 +4,58 @@ use super::lineage::{Lineage, Stream};
 use super::origin::{Origin, progress};
 use crate::protocol::step::mutation;
 use crate::types::files::{FileReport, Progress};
+use crate::types::id::NODE_ID_LEN;
 
 /// What a data file says about its place in a history.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]
 pub enum FilePlace {
-    /// A snapshot names a place at which the stream can continue.
+    /// A snapshot, or the append-only file of a master, names a place at which the stream can continue.
     Stream {
         /// The replication id.
         id: String,
         /// The offset.
         offset: u64,
     },
-    /// The file can only be compared with other data: it is an append-only file, or a snapshot of a server
-    /// without a stream.
+    /// The file can only be compared with other data: it is the append-only file of a replica, or a file of a
+    /// server without a stream.
     Mark(Origin),
+}
+
+/// What follows the last mark of an append-only file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Tail {
+    /// Nothing.
+    Empty,
+    /// A part of a group of writes, whose own mark a crash has cut off.
+    Torn,
+    /// Writes of a process that writes no marks, such as redis-server.
+    Foreign,
+}
+
+impl FilePlace {
+    /// Returns the place of an append-only file with this last mark.
+    ///
+    /// A torn group was never durable, so the file goes as far as the mark, and a replica that is beyond the
+    /// mark may replace it. No stream continues there, because the data has more writes than the mark says.
+    pub fn of_log(mark: Origin, tail: Tail) -> Self {
+        match (mark, tail) {
+            (_, Tail::Foreign) => Self::Mark(Origin::Unknown),
+            (Origin::At { id, offset }, Tail::Empty) if id.len() == NODE_ID_LEN => {
+                Self::Stream { id, offset }
+            }
+            (mark, _) => Self::Mark(mark),
+        }
+    }
+
+    /// Returns the place as far as it can be compared with other data.
+    pub fn origin(&self) -> Origin {
+        match self {
+            Self::Stream { id, offset } => Origin::At { id: id.clone(), offset: *offset },
+            Self::Mark(origin) => origin.clone(),
+        }
+    }
 }
 
 impl Lineage {
@@ -33,6 +69,20 @@ impl Lineage {
         }
         let origin = self.mark(stream).map(|(id, offset)| Origin::At { id: id.to_owned(), offset });
         FilePlace::Mark(origin.unwrap_or_default())
+    }
+
+    /// Returns the line that ends a group of writes in the append-only file. After a crash, a master continues
+    /// its stream there. Otherwise its replicas would need a dump, and could be elected with old data meanwhile.
+    ///
+    /// - **Source**: none, Redis sends a dump after each start from an append-only file
+    /// - **Worlds**: `shard-restart-append-only`, `shard-restart-power`
+    /// - **Seeded faults**: `MarksNextWrite` (S17)
+    pub fn log_mark(&self, stream: &Stream) -> Option<Vec<u8>> {
+        let (id, offset) = self.mark(stream)?;
+        Some(match self.writes_stream(stream) && !self.history.is_first() {
+            true => Origin::stream_mark(id, offset + u64::from(mutation!(self, MarksNextWrite))),
+            false => Origin::mark(id, offset),
+        })
     }
 
     /// Returns the id and the offset of a mark ([`Origin::mark`]) for the current data.

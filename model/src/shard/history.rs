@@ -132,6 +132,11 @@ impl History {
         self.signer = Some(name);
     }
 
+    /// Whether this cluster node has begun the history with this id.
+    pub(super) fn is_own(&self, id: &str) -> bool {
+        Signature::of(id).zip(self.signer.as_ref()).is_some_and(|(it, name)| name.starts_with(it.name))
+    }
+
     /// Forgets all ids, as if the server had just started.
     pub fn start_again(&mut self, seed: Seed) {
         *self = Self { signer: self.signer.take(), ..Self::new(seed) };

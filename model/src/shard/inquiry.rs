@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use super::admission::{Admission, Busy, Gap, Objection, Return, Witness};
+use super::lineage::Event;
 use super::name::Bus;
 use super::origin::{HeldData, Origin};
 use super::service::Wait;
@@ -313,6 +314,16 @@ impl Inquiry {
     pub fn answer_of(&self, name: NodeId) -> Option<(&Address, &Answer)> {
         let is_it = |peer: &&Peer| peer.answer.view.as_ref().is_some_and(|view| view.me == name);
         self.peers.iter().find(is_it).map(|peer| (&peer.address, &peer.answer))
+    }
+
+    /// Returns an event for each replica that has told how far its data goes. The lineage takes these before the
+    /// node joins.
+    pub fn replicas(&self) -> impl Iterator<Item = Event> + '_ {
+        let answers = self.peers.iter().map(|peer| &peer.answer).filter(|it| it.unapplied.is_none());
+        answers.filter_map(|it| {
+            let data = it.data.clone().filter(|data| data.get().id == it.stream.0)?;
+            Some(Event::FindsReplica { data, offset: it.stream.1 })
+        })
     }
 
     fn witnesses(&self, origin: &Origin) -> Vec<Witness<'_>> {

@@ -4,7 +4,7 @@
 
 use super::files::FilePlace;
 use super::history::{History, Seed};
-use super::origin::{Origin, Start};
+use super::origin::{HeldData, Origin, Start};
 use crate::protocol::step::mutation;
 use crate::types::files::Progress;
 use crate::types::id::NodeId;
@@ -41,7 +41,7 @@ pub struct Lineage {
     pub(super) history: History,
     /// Where the data comes from that was loaded at the start.
     pub(super) origin: Origin,
-    /// With which data this master has joined the cluster. Absent once it has been a replica.
+    /// With which data this master has joined the cluster, or has replaced its own master. A replica has none.
     start: Option<Start>,
     /// Whether this master has loaded a place in a stream, and has had no replica and no master since.
     is_as_loaded: bool,
@@ -172,6 +172,16 @@ pub enum Event {
         /// For the id that replaces the snapshot's.
         seed: Seed,
     },
+    /// Like [`Self::Promoted`], in a shard whose master acknowledges writes that its replicas may lack. The
+    /// dumps of the new master say how far its data went.
+    Succeeds(Seed),
+    /// This master is about to join, and one of its replicas has answered ([`super::Inquiry::replicas`]).
+    FindsReplica {
+        /// How far the data of the replica goes.
+        data: HeldData,
+        /// The offset of its stream.
+        offset: u64,
+    },
 }
 
 /// What the shell has to know or do after an [`Event`].
@@ -228,7 +238,7 @@ impl Lineage {
         &self.history
     }
 
-    /// With which data this master has joined the cluster. Each of its dumps contains this.
+    /// With which data this master has begun. Each of its dumps contains this.
     pub fn start(&self) -> Option<&Start> {
         self.start.as_ref()
     }
@@ -236,7 +246,7 @@ impl Lineage {
     /// Handles one event. If `stream` changes, the shell drops the bytes of its backlog, and goes on
     /// with the new numbers.
     pub fn step(&mut self, stream: &mut Stream, event: Event) -> Outcome {
-        if matches!(event, Event::Promoted(_) | Event::Serves { .. }) {
+        if matches!(event, Event::Promoted(_) | Event::Succeeds(_) | Event::Serves { .. }) {
             // A master that begins to write a stream has the data that it had, until its first write.
             self.written = self.progress(stream);
         }
@@ -277,12 +287,9 @@ impl Lineage {
                 Some(following) if following.link != Link::Up => following.is_of_other_shard = true,
                 _ => return Outcome::Refused,
             },
-            Event::Promoted(seed) => {
-                (self.following, self.lacks_write, self.wants_dump) = (None, false, false);
-                // A replica that has started from an append-only file has no id of that history.
-                self.history.branch(stream.offset, seed.after(self.origin.id()));
-                return Outcome::DisconnectReplicas;
-            }
+            Event::Promoted(seed) => return self.promote(stream.offset, seed),
+            Event::Succeeds(seed) => return self.succeed(stream.offset, seed),
+            Event::FindsReplica { data, offset } => self.skip_to(stream, &data, offset),
             Event::Continues(_) if !self.following.is_some_and(|it| it.resumes) => return Outcome::Refused,
             Event::Continues(Some(id)) if id != self.history.id() => {
                 self.history.continue_as(&id, stream.offset);
@@ -358,6 +365,37 @@ impl Lineage {
         self.is_as_loaded = true;
         stream.begin_backlog();
         Outcome::StreamBegins
+    }
+
+    /// Moves a master that has written nothing since its start to the `offset` of a replica with the same
+    /// writes. Its file does not count the last entries of the stream that changed no data, such as those of WAIT.
+    fn skip_to(&mut self, stream: &mut Stream, replica: &HeldData, offset: u64) {
+        let (replica, history) = (replica.get(), &self.history);
+        let is_at_file = u64::try_from(history.second_offset()) == Ok(stream.offset + 1);
+        let has_same_writes =
+            replica.id == history.second_id() && (replica.offset..offset).contains(&stream.offset);
+        if self.is_as_loaded && is_at_file && has_same_writes {
+            self.history.remember(replica.id, offset);
+            (stream.offset, stream.backlog_start) = (offset, Some(offset));
+        }
+    }
+
+    fn promote(&mut self, offset: u64, seed: Seed) -> Outcome {
+        (self.following, self.lacks_write, self.wants_dump) = (None, false, false);
+        // A replica that has started from an append-only file has no id of that history.
+        self.history.branch(offset, seed.after(self.origin.id()));
+        Outcome::DisconnectReplicas
+    }
+
+    fn succeed(&mut self, offset: u64, seed: Seed) -> Outcome {
+        // The file of the former master counts PINGs too, so the last write alone would seem to be behind it.
+        let origin = self.place(offset).map(|(id, last_write)| Origin::At {
+            id: id.to_owned(),
+            offset: if self.history.is_first() { last_write } else { offset },
+        });
+        let outcome = self.promote(offset, seed);
+        self.start = origin.map(|origin| Start { id: self.history.id().to_owned(), origin });
+        outcome
     }
 
     fn join(&mut self, has_keys: bool, seed: Seed) {

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | [`Lineage`] | the history to which the data belongs; partial or full synchronization; the offset that a replica announces; the place that a file names |
 //! | [`Origin`], [`Start`], [`ReplicaData`] | which of two copies of the data is newer |
+//! | [`OwnWrites`] | whether a replica saves its data before a dump replaces it |
 //! | [`file_report`] | what a node promises about its files |
 //! | [`Inquiry`] | whom a starting node asks, what each answer counts as, and whether the node joins |
 //! | [`Wait`] | who is served while a node has not joined |
@@ -19,8 +20,8 @@
 //! | [`newest`] | whether a start loads the snapshot or the append-only file |
 //! | [`keeping`] | which data files may be destroyed |
 //!
-//! [`Lineage`] and [`Inquiry`] have a state, which only their functions `step` change. [`Waking`] and
-//! [`durability::DurableOffset`] have one too. The other parts are plain functions.
+//! [`Lineage`] and [`Inquiry`] have a state, which only their functions `step` change. [`Waking`],
+//! [`OwnWrites`] and [`durability::DurableOffset`] have one too. The other parts are plain functions.
 //!
 //! ```
 //! use slotproof_model::shard::{Event, Lineage, Seed, Stream};
@@ -57,16 +58,18 @@ mod lineage;
 mod name;
 pub mod newest;
 mod origin;
+mod own_writes;
 mod service;
 mod sync;
 mod waking;
 
-pub use files::{FilePlace, file_report};
+pub use files::{FilePlace, Tail, file_report};
 pub use history::{History, Mismatch, Seed};
 pub use inquiry::{Answer, Contact, Decision, Inquiry, InquiryEvent, Limit, Own};
 pub use lineage::{Event, Lineage, Outcome, Stream};
 pub use name::{Bus, NameCheck, NameReply, check_name};
 pub use origin::{HeldData, Origin, ReplicaData, Start, info_field, progress};
+pub use own_writes::OwnWrites;
 pub use service::{Request, Service, Wait, ends_wait};
 pub use sync::{FullSync, NoSync};
 pub use waking::{Waking, WakingVerdict};

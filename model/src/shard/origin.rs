@@ -41,6 +41,11 @@ impl Origin {
         [MARK, format!("{id:.ID_DIGITS$}:{offset}\r\n").as_bytes()].concat()
     }
 
+    /// Returns the line that marks a place at which the stream can continue. It has the whole id.
+    pub fn stream_mark(id: &str, offset: u64) -> Vec<u8> {
+        [MARK, format!("{id}:{offset}\r\n").as_bytes()].concat()
+    }
+
     /// Reads a mark.
     pub fn parse(line: &[u8]) -> Option<Self> {
         let (id, offset) = std::str::from_utf8(line.strip_prefix(MARK)?).ok()?.trim_end().split_once(':')?;
@@ -181,8 +186,8 @@ impl From<ReplicaData<'_>> for HeldData {
     }
 }
 
-/// With which data a master has joined the cluster. It tells this in each dump, because a replica that
-/// was down at that time could not say that it has newer data.
+/// With which data a master has joined the cluster, or has replaced its own master. It tells this in each
+/// dump, so that a replica with newer data can save that first.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Start {

@@ -142,7 +142,7 @@ impl Lineage {
     ///
     /// - **Source**: none, Redis takes over only at exactly the offset of the master
     /// - **Switches**: `new_shard_needs_data`
-    /// - **Worlds**: `shard-manual-failover`, `shard-manual-failover-restart`
+    /// - **Worlds**: `shard-manual-failover`, `shard-manual-failover-restart`, `shard-manual-failover-no-files`
     /// - **Seeded faults**: `TakesOverWithoutLink` (S6)
     pub fn waits_for_link(&self, node: &NodeState, rules: &Rules) -> bool {
         node.failover_needs_link(rules)
@@ -184,11 +184,11 @@ impl Lineage {
     }
 
     /// Whether this replica saves its data before it takes a dump that contains `start`. It does so if it
-    /// has writes that its master has not loaded. It did not follow that master then, or an operator has let the
-    /// master join without it. If the save fails, it keeps its data.
+    /// has writes that its master lacked at its start or its promotion. If the save fails, it keeps its data.
+    /// [`super::OwnWrites`] decides for a former master.
     ///
     /// - **Source**: none, Redis has no such rule
-    /// - **Worlds**: `shard-restart-after-promotion`
+    /// - **Worlds**: `shard-lossy-failover-sibling`
     /// - **Seeded faults**: `OverwritesLostWrites` (S19)
     pub fn saves_before_dump(&self, offset: u64, has_keys: bool, start: &Start) -> bool {
         self.replica_data(offset, has_keys).is_some_and(|data| start.lacks(&data))

@@ -433,12 +433,6 @@ pub trait ClusterHook {
         confirmation::decide(&slotproof_model::Config::default(), wait)
     }
 
-    /// The engine does not call this. It asks [`Self::decide_reply`].
-    fn may_confirm(&self, replicas: usize, informed: usize) -> bool {
-        let _ = (replicas, informed);
-        true
-    }
-
     /// Notes that the saved data has been loaded, and that clients are served from now on. An error
     /// ends the start.
     fn loaded(&mut self, server: &mut Server<'_>) -> Result<(), String> {

@@ -366,6 +366,9 @@ impl Server<'_> {
             } else {
                 writes.for_replicas().for_each(|piece| self.feed_replicas(piece.into()));
             }
+            if writes.has_change && self.control.cluster_enabled() {
+                self.note_own_writes();
+            }
             self.control.propagation.give_back(writes);
             if self.control.replication.master().is_none() {
                 self.note_blocks();

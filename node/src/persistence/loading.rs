@@ -87,7 +87,8 @@ pub(crate) async fn load_at_start(shared: &Shared) -> Result<(), String> {
     if kind == Kind::Log {
         load_aof(shared).await?;
         let mut engine = shared.borrow_mut();
-        if let Some(position) = position.filter(|_| !engine.control.aof.was_cut) {
+        let aof = &mut engine.control.aof;
+        if let Some(position) = position.or(aof.stream_end.take()).filter(|_| !aof.was_cut) {
             engine.server().resume_stream(&position);
         }
         return Ok(());

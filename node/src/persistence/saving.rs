@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 
 use slotproof_model::Progress;
 use slotproof_model::migration::JobName;
+use slotproof_model::shard::keeping::Fate;
 use tokio::sync::Notify;
 
 use super::keeping::Keeper;
@@ -272,10 +273,11 @@ impl Server<'_> {
         self.begin_save_as(None, waiting, in_background)
     }
 
-    /// Like [`Self::begin_save`]. With `other_name` it writes that file, and `dbfilename` stays as it is.
+    /// Like [`Self::begin_save`]. With `other` it writes the file of that name, and `dbfilename` stays as it is.
+    /// The fate is that of an earlier file with the name.
     pub(crate) fn begin_save_as(
         &mut self,
-        other_name: Option<&str>,
+        other: Option<(&str, Fate)>,
         waiting: Vec<u64>,
         in_background: bool,
     ) -> Option<u64> {
@@ -286,7 +288,7 @@ impl Server<'_> {
         let place = std::env::current_dir().unwrap_or_default();
         let replacement = Replacement {
             temporary: place.join(temporary_file()),
-            path: place.join(other_name.unwrap_or(&config.text(key::DBFILENAME))),
+            path: place.join(other.map_or(&*config.text(key::DBFILENAME), |(name, _)| name)),
             incremental_fsync: config.yes(key::RDB_SAVE_INCREMENTAL_FSYNC),
             turn: Arc::clone(&self.control.saves.turn),
         };
@@ -298,7 +300,10 @@ impl Server<'_> {
         let number = self.control.saves.last_number;
         let locked = self.control.lock_snapshot(&replacement.path).map_err(std::io::Error::other);
         let installer = self.control.snapshot_installer();
-        let installer = if other_name.is_some() { installer.for_keeping() } else { installer };
+        let installer = match other {
+            Some((_, earlier)) => installer.for_keeping(earlier),
+            None => installer,
+        };
         let rename = move |new: &Path, path: &Path| installer.rename(new, path);
         let writer =
             match locked.and_then(|()| FileWriter::start_with(replacement, &self.control.garbage, rename)) {
@@ -331,7 +336,7 @@ impl Server<'_> {
             changes,
             progress,
             journals,
-            is_aside: other_name.is_some(),
+            is_aside: other.is_some(),
             waiting: all,
             dump,
             writer,

@@ -265,8 +265,8 @@ impl Server<'_> {
         }
     }
 
-    /// Returns how long a dump waits for further replicas. By default a master that has started from its files
-    /// does not wait: its replicas have old data, with which they could be elected meanwhile.
+    /// Returns how long a dump waits for further replicas. By default a master that has started from its files,
+    /// or has replaced another, does not wait: its replicas have old data, with which they could be elected meanwhile.
     pub(super) fn dump_delay_seconds(&self) -> i64 {
         let (config, start) = (&self.control.config, self.control.replication.lineage().start());
         let has_restarted = start.is_some_and(|it| matches!(it.origin, Origin::At { .. }));

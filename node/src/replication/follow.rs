@@ -236,7 +236,9 @@ impl Server<'_> {
         if !self.control.cluster_enabled() {
             self.control.config.put(key::REPLICAOF, b"");
         }
-        self.lineage_step(Event::Promoted(seed()));
+        // The members of a view have each acknowledged write.
+        let may_lack_writes = self.control.cluster_enabled() && !self.control.commit.gate.has_view();
+        self.lineage_step(if may_lack_writes { Event::Succeeds(seed()) } else { Event::Promoted(seed()) });
         self.control.replication.alone_since_ms = self.data.now_ms;
         let history = self.control.replication.lineage().history();
         self.control.log.warning(&format!(

@@ -9,8 +9,8 @@
 //! - **`on-empty-db`**: the dump is loaded at once if there is no old data, otherwise as with
 //!   `disabled`.
 //!
-//! The new keys are in databases that no client sees until all of them are there. If the old data has
-//! writes that the master has lost, it is saved in a file of its own first.
+//! The new keys are in databases that no client sees until all of them are there. If the old data may
+//! have writes that the master lacks, it is saved in a file of its own first.
 
 use std::path::PathBuf;
 use std::rc::Rc;
@@ -18,7 +18,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use slotproof_model::migration::{JobInput, Notice};
-use slotproof_model::shard::{Event, Start};
+use slotproof_model::shard::keeping::Fate;
+use slotproof_model::shard::{Event, OwnWrites, Start};
 use slotproof_model::views;
 use tokio::task::{spawn_local, yield_now};
 use tokio::time::{Instant, sleep, timeout};
@@ -308,18 +309,17 @@ async fn outlast(shared: &Shared, lasts: fn(&Control) -> bool) {
     }
 }
 
-/// Saves the old data in a file of its own, if the dump says that the master has started without some
-/// of its writes. This replica was down or cut off then, so the master could not copy them.
+/// Saves the old data in a file of its own, if it may have writes that the dump lacks.
 async fn keep_lost_writes(shared: &Shared, source: &mut Source<'_>, dump: &RdbLoad) -> Result<(), String> {
-    if !dump.start.as_ref().is_some_and(|start| with_server(shared, |server| server.is_ahead_of(start))) {
+    let Some(earlier) = with_server(shared, |server| server.before_dump(dump.start.as_ref())) else {
         return Ok(());
-    }
+    };
     outlast_shutdown(shared).await;
     let name = shared.borrow().control.kept_writes_name();
-    let unsaved = || format!("I have writes that my master has lost, and can't save them in {name}");
+    let unsaved = || format!("I have writes that my master may lack, and can't save them in {name}");
     let number = with_server(shared, |server| {
         server.forget_save();
-        server.begin_save_as(Some(&name), Vec::new(), false)
+        server.begin_save_as(Some((&name, earlier)), Vec::new(), false)
     });
     // The save is a task of its own, so that it is finished even if this connection ends.
     let mut save = spawn_local(run_save(Rc::clone(shared), number.ok_or_else(unsaved)?));
@@ -332,8 +332,7 @@ async fn keep_lost_writes(shared: &Shared, source: &mut Source<'_>, dump: &RdbLo
     if is_saved {
         shared.borrow_mut().control.note_kept_writes();
         shared.borrow().control.log.warning(&format!(
-            "My master has started from files that lack some of my writes. I have saved my data in {name}, and \
-             take that of my master now"
+            "My master may lack some of my writes. I have saved my data in {name}, and take that of my master now"
         ));
     }
     is_saved.then_some(()).ok_or_else(unsaved)
@@ -491,13 +490,23 @@ impl Server<'_> {
         }
     }
 
-    /// Whether this replica has writes that its master has not loaded at its start.
-    fn is_ahead_of(&self, start: &Start) -> bool {
+    /// Asks [`OwnWrites::before_dump`] whether the old data is saved.
+    fn before_dump(&self, start: Option<&Start>) -> Option<Fate> {
         let replication = &self.control.replication;
         let (offset, has_keys) = (replication.position(), self.has_keys());
-        let saves = replication.lineage().saves_before_dump(offset, has_keys, start);
-        self.control.trace.shard(|| ShardEvent::BeforeDump { offset, has_keys, start: start.clone(), saves });
-        saves
+        // The master of a view has acknowledged only writes that its successor has.
+        let has_view = self.control.commit.gate.has_view();
+        let own = if has_view { OwnWrites::default() } else { replication.lineage.own_writes };
+        let earlier = own.before_dump(replication.lineage(), offset, has_keys, start);
+        if let Some(start) = start.filter(|_| !own.was_master()).cloned() {
+            self.control.trace.shard(|| ShardEvent::BeforeDump {
+                offset,
+                has_keys,
+                start,
+                saves: earlier.is_some(),
+            });
+        }
+        earlier
     }
 
     /// Makes sure that no view names the data that a dump is about to replace.

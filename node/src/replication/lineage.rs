@@ -2,7 +2,7 @@
 
 use std::sync::OnceLock;
 
-use slotproof_model::shard::{Event, Lineage, Origin, Outcome, Own, Seed, Stream, file_report};
+use slotproof_model::shard::{Event, Lineage, Origin, Outcome, Own, OwnWrites, Seed, Stream, file_report};
 use slotproof_model::{FileReport, Progress};
 
 use super::{Backlog, History, Replication};
@@ -19,6 +19,9 @@ pub(super) struct Driven {
     shown: OnceLock<History>,
     /// The seed of the first state.
     first: Seed,
+    pub(super) own_writes: OwnWrites,
+    /// The number of changes of the data that `own_writes` knows of.
+    changes: u64,
 }
 
 impl Driven {
@@ -38,7 +41,13 @@ impl Driven {
 impl Default for Driven {
     fn default() -> Self {
         let first = seed();
-        Self { state: Lineage::new(first), shown: OnceLock::new(), first }
+        Self {
+            state: Lineage::new(first),
+            shown: OnceLock::new(),
+            first,
+            own_writes: OwnWrites::default(),
+            changes: 0,
+        }
     }
 }
 
@@ -78,11 +87,22 @@ impl Server<'_> {
 
     /// Gives an event to the lineage, and does what that asks for.
     pub(crate) fn lineage_step(&mut self, event: Event) -> Outcome {
-        if matches!(event, Event::Follows | Event::Promoted(_)) {
-            self.control.aof.set_role(matches!(event, Event::Promoted(_)));
+        match event {
+            Event::Follows => {
+                // A master without a stream and a file hands no writes over.
+                self.note_own_writes();
+                self.control.aof.set_role(false);
+            }
+            Event::Promoted(_) | Event::Succeeds(_) => {
+                self.control.replication.lineage.changes = self.data.changes();
+                self.control.aof.set_role(true);
+            }
+            Event::Joins { .. } => self.control.replication.lineage.changes = self.data.changes(),
+            _ => {}
         }
         let before = self.stream();
         let (mut stream, replication) = (before, &mut self.control.replication);
+        replication.lineage.own_writes.note(&replication.lineage.state, &before, &event);
         let outcome = match self.control.trace.is_on() {
             false => replication.lineage.state.step(&mut stream, event),
             true => replication.lineage.traced_step(&mut stream, event, &self.control.trace),
@@ -112,11 +132,20 @@ impl Server<'_> {
         }
     }
 
+    /// Notes the place of the writes that clients have made since the last call. The stream must have them.
+    pub(crate) fn note_own_writes(&mut self) {
+        let (stream, changes, lineage) =
+            (self.stream(), self.data.changes(), &mut self.control.replication.lineage);
+        if std::mem::replace(&mut lineage.changes, changes) != changes {
+            lineage.own_writes.note_write(&lineage.state, &stream);
+        }
+    }
+
     pub(crate) fn has_keys(&self) -> bool {
         self.data.dbs.iter().any(|db| !db.is_empty())
     }
 
-    /// Returns the line that marks the place of the current data in a file, if that place is known.
+    /// Returns the line that marks the place of the current data in a snapshot, if that place is known.
     pub(crate) fn mark(&self) -> Option<Vec<u8>> {
         self.control.replication.lineage().mark(&self.stream()).map(|(id, offset)| Origin::mark(id, offset))
     }

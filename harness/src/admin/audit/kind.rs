@@ -153,7 +153,7 @@ impl From<Further> for About {
             Further::KeptWrites => (
                 "kept-writes",
                 Fault,
-                "A replica has saved writes that its master had lost, and has copied that master since.",
+                "A node has saved writes that its master may lack, and has copied that master since.",
                 &["S6"],
                 "Restore that file into a spare cluster, and copy the keys that you need. Then move the file out of the \
                  node's directory",

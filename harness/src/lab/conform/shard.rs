@@ -177,7 +177,7 @@ impl Shard {
                 require(self.may_join, "the node joins, and no decision has admitted it")?;
                 self.has_joined = true;
             }
-            Event::Follows | Event::Promoted(_) => {
+            Event::Follows | Event::Promoted(_) | Event::Succeeds(_) => {
                 self.is_replica = event == Event::Follows;
                 same("whether the node follows a master", &state.myself().is_replica(), &self.is_replica)?;
             }
@@ -232,7 +232,7 @@ fn rule_of(event: &Event) -> Option<&'static str> {
         Event::Repeats(_) => "lineage: a replica repeated a write",
         Event::WriteFailed => "lineage: a replica could not apply a write",
         Event::Follows => "lineage: a node followed a master",
-        Event::Promoted(_) => "lineage: a replica was promoted",
+        Event::Promoted(_) | Event::Succeeds(_) => "lineage: a replica was promoted",
         Event::CopiedReplica { .. } => "lineage: a master copied its replica",
         Event::Continues(_) => "sync: a replica continued its stream",
         Event::DumpLoaded { .. } => "sync: a replica loaded a dump",

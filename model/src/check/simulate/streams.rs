@@ -186,6 +186,9 @@ impl Run<'_> {
         {
             self.tell(|run| format!("{} copies the data of its replica {}", run.name(at), run.name(replica)));
         }
+        if admission == Admission::Join {
+            host().meet_replicas(self, at, &inquiry);
+        }
         admission == Admission::Join
     }
 

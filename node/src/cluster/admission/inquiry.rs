@@ -161,6 +161,7 @@ impl Inquiry {
                     self.ask_after(Duration::ZERO, shared).await;
                     continue;
                 }
+                self.meet_replicas(shared);
             }
             let (kind, text) = match &admission {
                 Admission::Join if self.asked.is_some() && !has_witness => {
@@ -221,6 +222,12 @@ impl Inquiry {
                 missing = self.note_missing_journal(missing.as_deref(), shared);
             }
             self.ask_after(if is_copied { Duration::ZERO } else { limit(Limit::Pause) }, shared).await;
+        }
+    }
+
+    fn meet_replicas(&self, shared: &Shared) {
+        for event in self.state.replicas() {
+            shared.borrow_mut().server().lineage_step(event);
         }
     }
 

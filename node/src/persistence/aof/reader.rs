@@ -7,6 +7,8 @@
 
 use std::fmt;
 
+use slotproof_model::shard::Tail;
+
 use super::holes::Guard;
 use crate::persistence::version::{self, LaterVersion};
 use crate::resp::{Args, Limits, Parser};
@@ -45,6 +47,8 @@ pub struct AofReader {
     offset: u64,
     /// The start of the last annotation that is no time stamp or version, and the offset after it.
     annotation: Option<(Vec<u8>, u64)>,
+    /// Whether a SELECT has followed that annotation.
+    has_selected: bool,
     /// The guard of the next request.
     guard: Option<Guard>,
     damage: Option<Damage>,
@@ -71,6 +75,7 @@ impl AofReader {
             current: 0,
             offset,
             annotation,
+            has_selected: false,
             guard: None,
             damage: None,
         }
@@ -124,6 +129,7 @@ impl AofReader {
                         if !rest.starts_with(b"#TS:") && !rest.starts_with(version::LINE_START.as_bytes()) {
                             let text = rest[..end.min(ANNOTATION_LEN)].to_vec();
                             self.annotation = Some((text, self.offset + end as u64 + 1));
+                            self.has_selected = false;
                         }
                         self.guard = Guard::parse(&rest[..=end]);
                         if self.guard.is_some()
@@ -147,6 +153,7 @@ impl AofReader {
             Ok(None) => Ok(false),
             Ok(Some(length)) if is_request(self.parser.args(rest), rest) && !has_hole(length) => {
                 self.current = length;
+                self.has_selected |= self.parser.args(rest)[0].eq_ignore_ascii_case(b"SELECT");
                 Ok(true)
             }
             _ => Err(Damage { offset: self.offset, is_short: false }),
@@ -168,9 +175,22 @@ impl AofReader {
         self.parser.args(&self.input[self.start..])
     }
 
-    /// Returns the last annotation that is no time stamp or version, and whether nothing was read after it.
-    pub fn annotation(&self) -> Option<(&[u8], bool)> {
-        self.annotation.as_ref().map(|(text, end)| (&text[..], *end == self.offset()))
+    /// Returns the last annotation that is no time stamp or version.
+    pub fn annotation(&self) -> Option<&[u8]> {
+        self.annotation.as_ref().map(|(text, _)| &text[..])
+    }
+
+    /// Returns what follows that annotation. `is_open` says that the file ends within a transaction.
+    ///
+    /// Each process begins its writes with SELECT, so whole requests without one are from the process that
+    /// wrote the annotation.
+    pub fn tail(&self, is_open: bool) -> Tail {
+        match &self.annotation {
+            _ if is_open || self.finish().is_err() => Tail::Torn,
+            Some((_, end)) if *end == self.offset() => Tail::Empty,
+            _ if self.has_selected => Tail::Foreign,
+            _ => Tail::Torn,
+        }
     }
 
     /// Returns where the last request begins, in bytes from the start of the file.

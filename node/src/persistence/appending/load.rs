@@ -24,7 +24,7 @@ use crate::persistence::FileReader;
 use crate::persistence::aof::{AofReader, Damage, Directory, Manifest, Part, holes, reason};
 use crate::persistence::dump::DumpStep;
 use crate::persistence::keeping::keep_end;
-use crate::persistence::{LoadRules, load_rdb};
+use crate::persistence::{LoadRules, StreamPosition, load_rdb};
 
 /// How long requests are repeated before other clients are served.
 const TURN: Duration = Duration::from_millis(1);
@@ -208,12 +208,18 @@ impl PartLoad<'_> {
         let result = self.repeat_all(&mut file, &mut reader, client).await;
         let mut engine = self.shared.borrow_mut();
         let is_open = engine.control.clients[client].multi.is_some();
-        // Writes after the last mark make the place unknown, unless the file ends within their group.
-        // Such a group was never durable, so a replica that is beyond the mark may replace it.
-        let is_torn = is_open || reader.finish().is_err();
-        let mark = reader.annotation().filter(|(_, is_last)| *is_last || is_torn);
-        let origin = mark.and_then(|(text, _)| Origin::parse(text)).unwrap_or_default();
+        let mark = reader.annotation().and_then(Origin::parse).unwrap_or_default();
+        let naming = &mut engine.control.aof.naming;
+        naming.reach = naming.reach.max(mark.progress());
+        let place = FilePlace::of_log(mark, reader.tail(is_open));
+        let origin = place.origin();
         if reader.offset() > 0 {
+            engine.control.aof.stream_end = match place {
+                FilePlace::Stream { id, offset } => {
+                    offset.try_into().ok().map(|offset| StreamPosition { id, offset, db: 0 })
+                }
+                _ => None,
+            };
             engine.server().lineage_step(Event::Loaded(FilePlace::Mark(origin.clone())));
         }
         engine.server().forget(client);

@@ -38,7 +38,7 @@ use crate::config::{Config, key};
 use crate::engine::{Command, Control, Flag, Place, PropagatedWrites, Server};
 use crate::persistence::aof::holes::Guards;
 use crate::persistence::aof::{Directory, Manifest};
-use crate::persistence::{NameLocks, version};
+use crate::persistence::{NameLocks, StreamPosition, version};
 
 pub(crate) use barrier::AofBarrier;
 pub(crate) use convert::convert_files;
@@ -99,6 +99,8 @@ pub struct Aof {
     fsync: Fsync,
     /// Whether the start has cut an incomplete end off.
     pub(crate) was_cut: bool,
+    /// The place in the stream at which the loaded files end, if the stream can continue there.
+    pub(in crate::persistence) stream_end: Option<StreamPosition>,
     pub(crate) naming: name::Naming,
     /// Whether the files are being loaded. Their writes must not be written to them again.
     is_loading: bool,
@@ -201,6 +203,7 @@ impl Default for Aof {
             is_master: true,
             fsync: Fsync::default(),
             was_cut: false,
+            stream_end: None,
             naming: name::Naming::default(),
             is_loading: false,
             target: None,
@@ -453,7 +456,7 @@ impl Server<'_> {
     fn gather_mark(&mut self) {
         let is_cluster = self.control.cluster_enabled();
         if is_cluster && self.control.aof.gathers() && std::mem::take(&mut self.control.aof.needs_mark) {
-            if let Some(mark) = self.mark() {
+            if let Some(mark) = self.control.replication.lineage().log_mark(&self.stream()) {
                 let aof = &mut self.control.aof;
                 if !std::mem::replace(&mut aof.has_version, true) {
                     aof.guards.annotate(&mut aof.gathered, format!("{}\r\n", version::line()).as_bytes());

@@ -105,7 +105,9 @@ impl Control {
 impl Server<'_> {
     /// Reads the name of the loaded files, before a conversion replaces them.
     pub(crate) fn note_loaded_copy(&mut self) {
-        let (reach, control) = (self.own_data(false).loaded, &mut *self.control);
+        // Whatever follows the last mark, this copy has confirmed none of it.
+        let reach = self.own_data(false).loaded.or(self.control.aof.naming.reach);
+        let control = &mut *self.control;
         let (loaded, is_cut) = match control.aof.is_on() {
             true => control.name_of_aof().unwrap_or_default(),
             false => (control.name_of_snapshot().unwrap_or(0), false),

@@ -72,18 +72,20 @@ pub(super) struct Installer {
     covers: Option<Stamp>,
     follows: Option<Stamp>,
     stores: bool,
+    /// What happens to the file that has the name, unless the register decides that.
+    earlier: Option<Fate>,
 }
 
 impl Installer {
-    /// Makes the new file one that is kept in its turn.
-    pub(super) fn for_keeping(self) -> Self {
-        Self { source: None, ..self }
+    /// Makes the new file one that is kept in its turn, and gives the file before it this fate.
+    pub(super) fn for_keeping(self, earlier: Fate) -> Self {
+        Self { source: None, earlier: Some(earlier), ..self }
     }
 
     /// Renames `new` to `path`, and keeps the file that has this name unless it is replaceable.
     pub(super) fn rename(&self, new: &Path, path: &Path) -> io::Result<()> {
         let path = std::path::absolute(path)?;
-        let fate = lock(&self.state).register.fate(&path);
+        let fate = self.earlier.unwrap_or_else(|| lock(&self.state).register.fate(&path));
         if has_content(&path) && fate != Fate::Replace {
             let kept = names::keep_file(&path, &path, fate)
                 .map_err(|e| io::Error::new(e.kind(), not_kept(&path, &e)))?;
@@ -123,6 +125,7 @@ impl Control {
             covers: None,
             follows: None,
             stores: self.stores_register(),
+            earlier: None,
         }
     }
 

@@ -5,7 +5,7 @@ use crate::check::environment::host::{Host, Keys, Process};
 use crate::check::scenario::DataFiles;
 use crate::migration::Notice;
 use crate::shard::durability::Fsync;
-use crate::shard::{FilePlace, Origin, file_report, journal};
+use crate::shard::{FilePlace, Origin, Tail, file_report, journal};
 use crate::types::files::Progress;
 
 impl<K: Keys, H: Host<K>> Saving<K> for H {}
@@ -36,9 +36,8 @@ pub(crate) trait Saving<K: Keys>: Host<K> {
         let place = match self.kind_of_files(s) {
             DataFiles::Snapshot => lineage.snapshot_place(stream),
             DataFiles::AppendOnly => {
-                let mark =
-                    lineage.mark(stream).and_then(|(id, offset)| Origin::parse(&Origin::mark(id, offset)));
-                FilePlace::Mark(mark.unwrap_or_default())
+                let mark = lineage.log_mark(stream).and_then(|line| Origin::parse(&line));
+                FilePlace::of_log(mark.unwrap_or_default(), Tail::Empty)
             }
             DataFiles::None => {
                 let (place, progress) = (FilePlace::Mark(Origin::Unknown), Progress::default());

@@ -19,7 +19,7 @@ use self::waits::Barrier;
 use super::host::Keys;
 use crate::check::scenario::DataFiles;
 use crate::migration::Notice;
-use crate::shard::{FilePlace, Lineage, Start, Stream};
+use crate::shard::{FilePlace, Lineage, OwnWrites, Start, Stream};
 use crate::types::files::{FileReport, Progress};
 use crate::types::slot::SlotSet;
 
@@ -64,6 +64,7 @@ pub(crate) enum Entry<K: Keys> {
 pub(crate) struct Data<K: Keys> {
     pub(crate) lineage: Lineage,
     pub(crate) stream: Stream,
+    pub(crate) own_writes: OwnWrites,
     /// The last entries of the stream. The last one has the offset of `stream`.
     pub(crate) backlog: Vec<Entry<K>>,
     /// The keys in its memory. A node that is down has those that it will load.
@@ -153,6 +154,7 @@ impl<K: Keys> Data<K> {
         Self {
             lineage,
             stream: Stream::default(),
+            own_writes: OwnWrites::default(),
             backlog: Vec::new(),
             keys: K::Image::default(),
             imports: Vec::new(),

@@ -115,6 +115,13 @@ pub(crate) trait Starting<K: Keys>: Syncing<K> {
         });
     }
 
+    /// Tells a node that may join how far the streams of its replicas go.
+    fn meet_replicas(&self, s: &mut Self::State, node: usize, inquiry: &Inquiry) {
+        for event in inquiry.replicas() {
+            self.drive(s, node, event);
+        }
+    }
+
     /// Lets a node join with the keys that it has loaded. The host gives [`Data::imports`] to the core.
     fn join(&self, s: &mut Self::State, node: usize) {
         let has_keys = self.has_keys(s, node);

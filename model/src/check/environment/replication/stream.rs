@@ -18,6 +18,7 @@ pub(crate) trait Streaming<K: Keys>: Journalling<K> {
         }
         let outcome = self.change_data(s, node, |data| {
             let before = data.stream;
+            data.own_writes.note(&data.lineage, &before, &event);
             let outcome = data.lineage.step(&mut data.stream, event);
             if data.stream != before {
                 data.backlog.clear();
@@ -60,7 +61,7 @@ pub(crate) trait Streaming<K: Keys>: Journalling<K> {
             self.change_files(s, node, |files| files.barriers.retain(|it| it.stage.is_some()));
             match master {
                 Some(_) => drop(self.drive(s, node, Event::Follows)),
-                None => self.drive_with_seed(s, node, Event::Promoted),
+                None => self.drive_with_seed(s, node, Event::Succeeds),
             }
         }
     }
@@ -119,6 +120,9 @@ pub(crate) trait Streaming<K: Keys>: Journalling<K> {
             match self.data(s, node).stream.backlog_start {
                 Some(_) => self.extend_stream(s, node, &entry),
                 None => self.change_data(s, node, |data| data.stream.changes += u64::from(entry.is_write())),
+            }
+            if matches!(entry, Entry::Change(_)) {
+                self.change_data(s, node, |data| data.own_writes.note_write(&data.lineage, &data.stream));
             }
         }
         if entry.is_write() {

@@ -93,8 +93,9 @@ pub(crate) trait Syncing<K: Keys>: Waiting<K> {
     /// Lets a replica that has received its dump drop its own data.
     fn drop_data(&self, s: &mut Self::State, node: usize) {
         let data = self.data(s, node);
-        let saves = |start| data.lineage.saves_before_dump(data.stream.offset, self.has_keys(s, node), start);
-        let saves = data.dump.as_ref().and_then(|dump| dump.start.as_ref()).is_some_and(saves);
+        let (start, has_keys) =
+            (data.dump.as_ref().and_then(|dump| dump.start.as_ref()), self.has_keys(s, node));
+        let saves = data.own_writes.before_dump(&data.lineage, data.stream.offset, has_keys, start).is_some();
         self.drive(s, node, Event::DataDropped);
         self.change_data(s, node, |data| {
             let old = core::mem::take(&mut data.keys);

@@ -101,6 +101,7 @@ impl World {
         let (inquiry, admission) = self.inquire(s, node);
         match admission {
             Admission::Join => {
+                self.meet_replicas(next, node, &inquiry);
                 self.join(next, node);
                 return true;
             }
