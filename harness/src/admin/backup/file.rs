@@ -8,7 +8,9 @@ use std::path::Path;
 use flate2::read::MultiGzDecoder;
 use slotproof_model::{SlotSet, key_slot};
 use slotproof_node::data::{EncodingLimits, StreamPart, Value, ValueRef};
+use slotproof_node::persistence::aof::AofReader;
 use slotproof_node::rdb::{Item, RdbReader, crc64};
+use slotproof_node::resp::Args;
 
 use super::manifest::{Shard, at};
 use super::memory;
@@ -247,6 +249,26 @@ pub(super) fn visit_items(file: &mut Source, visit: &mut dyn FnMut(&Item)) -> Op
             }
         }
     }
+}
+
+/// Visits the requests of an append-only file. Returns `None` if it can't be read, or `visit` returns that.
+pub(super) fn visit_requests(
+    file: &mut dyn Read,
+    visit: &mut dyn FnMut(Args<'_>) -> Option<()>,
+) -> Option<()> {
+    let most = memory::max_value() as u64;
+    let (mut reader, mut piece, mut fed) = (AofReader::new(0, most.try_into().ok()?), vec![0; PIECE], 0);
+    while let len @ 1.. = file.read(&mut piece).ok()? {
+        reader.feed(&piece[..len]);
+        fed += len as u64;
+        while reader.read().ok()? {
+            visit(reader.request())?;
+        }
+        if fed - reader.offset() > most {
+            return None;
+        }
+    }
+    Some(())
 }
 
 /// Visits the keys that are in the slots of a shard, as far as these are `wanted`. The error has the kind

@@ -1,6 +1,5 @@
 //! Turns the files of a server into one dump. Unless they are that already, the node's loader reads them.
 
-use std::collections::HashSet;
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -34,17 +33,8 @@ pub(super) fn shard(
         _ => Some(load(console, server, name, conf, warnings)?),
     };
     let about = loaded.as_ref().map_or_else(|| path.metadata(), |it| it.dump.metadata());
-    Ok(Shard {
-        file: name.into(),
-        node: String::new(),
-        address: String::new(),
-        slots,
-        bytes: about.map_err(|e| at(path, e))?.len(),
-        crc64: None,
-        keys: None,
-        loaded,
-        taken: HashSet::new(),
-    })
+    let bytes = about.map_err(|e| at(path, e))?.len();
+    Ok(Shard { loaded, ..Shard::new(name.into(), Default::default(), slots, bytes) })
 }
 
 fn load(

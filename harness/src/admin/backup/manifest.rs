@@ -62,6 +62,22 @@ pub(super) struct Loaded {
 }
 
 impl Shard {
+    /// Describes a file that has not been read yet. Its master comes with its name and its address.
+    pub(super) fn new(file: String, master: (String, String), slots: Vec<(u16, u16)>, bytes: u64) -> Self {
+        let (node, address) = master;
+        Self {
+            file,
+            node,
+            address,
+            slots,
+            bytes,
+            crc64: None,
+            keys: None,
+            loaded: None,
+            taken: HashSet::new(),
+        }
+    }
+
     pub(super) fn slot_set(&self) -> SlotSet {
         set_of(self.slots.iter().flat_map(|&(first, last)| first..=last))
     }
@@ -188,17 +204,7 @@ fn read_of_cli(directory: &Path, path: &Path) -> io::Result<Vec<Shard>> {
         };
         let slots = node.slots.iter().map(range).collect::<io::Result<_>>()?;
         let bytes = directory.join(&file).metadata().map_err(|e| at(&directory.join(&file), e))?.len();
-        Ok(Shard {
-            file,
-            node: node.name,
-            address,
-            slots,
-            bytes,
-            crc64: None,
-            keys: None,
-            loaded: None,
-            taken: HashSet::new(),
-        })
+        Ok(Shard::new(file, (node.name, address), slots, bytes))
     };
     parse::<Vec<CliNode>>(path)?.into_iter().filter(|node| node.replicate.is_none()).map(shard).collect()
 }

@@ -13,12 +13,11 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use slotproof_model::recipe::rebuild::order_of_copies;
 use slotproof_node::data::{Value, ValueRef};
-use slotproof_node::persistence::aof::AofReader;
 use slotproof_node::rdb::Item;
 
-use super::file::{PIECE, Source, visit_items, visit_keys};
+use super::file::{Source, visit_items, visit_keys, visit_requests};
 use super::kinds::{created_unix, place_of_dump, place_of_log};
-use super::{load, memory};
+use super::load;
 use crate::admin::operate::Reading;
 use crate::admin::operate::fingerprint::horizon_ms;
 
@@ -195,24 +194,14 @@ fn has_unlogged_value(dump: &Path, saved: i64, parts: &[PathBuf]) -> Option<bool
 /// Visits the key of each SET with its value, and each word of the other requests. Returns `None` if they may
 /// have written other keys, as a script can.
 fn visit_words(file: &mut dyn Read, visit: &mut dyn FnMut(&[u8], Option<ValueRef<'_>>)) -> Option<()> {
-    let most = memory::max_value() as u64;
-    let (mut reader, mut piece, mut fed) = (AofReader::new(0, most.try_into().ok()?), vec![0; PIECE], 0);
-    while let len @ 1.. = file.read(&mut piece).ok()? {
-        reader.feed(&piece[..len]);
-        fed += len as u64;
-        while reader.read().ok()? {
-            let request = reader.request();
-            if ["eval", "evalsha", "swapdb"].iter().any(|name| request.is(0, name)) {
-                return None;
-            }
-            match request.iter().nth(1).zip(request.iter().nth(2)).filter(|_| request.is(0, "set")) {
-                Some((key, text)) => visit(key, Some((&Value::string(text)).into())),
-                None => request.iter().for_each(|word| visit(word, None)),
-            }
-        }
-        if fed - reader.offset() > most {
+    visit_requests(file, &mut |request| {
+        if ["eval", "evalsha", "swapdb"].iter().any(|name| request.is(0, name)) {
             return None;
         }
-    }
-    Some(())
+        match request.iter().nth(1).zip(request.iter().nth(2)).filter(|_| request.is(0, "set")) {
+            Some((key, text)) => visit(key, Some((&Value::string(text)).into())),
+            None => request.iter().for_each(|word| visit(word, None)),
+        }
+        Some(())
+    })
 }

@@ -1,6 +1,6 @@
 //! `backup`: takes a dump of each master, as a replica would, and then writes the manifest.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
@@ -138,17 +138,7 @@ fn save(
         let (file, node, address) = (file_name(position), master.id.to_string(), master.address());
         let slots = master.slots.ranges().map(|(first, last)| (first.into(), last.into())).collect();
         let bytes = directory.join(&file).metadata()?.len();
-        Ok(Shard {
-            file,
-            node,
-            address,
-            slots,
-            bytes,
-            crc64: None,
-            keys: None,
-            loaded: None,
-            taken: HashSet::new(),
-        })
+        Ok(Shard::new(file, (node, address), slots, bytes))
     };
     let mut shards = masters.iter().enumerate().map(shard).collect::<io::Result<Vec<_>>>()?;
     let unreadable = read_back(console, directory, &mut shards)?;
