@@ -9,6 +9,7 @@ mod bad_input;
 mod bad_input_seeds;
 mod check;
 mod controls;
+mod copies;
 mod deviations;
 mod effects;
 mod exchangeable;

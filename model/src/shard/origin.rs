@@ -136,16 +136,17 @@ impl<'a> ReplicaData<'a> {
         progress(self.id, self.offset).unwrap_or(Progress { history: 0, offset: self.offset })
     }
 
-    /// Whether the ids show that this copy is not older than the other one. Redis and Valkey take a random
-    /// id when they start from an append-only file, so their offsets alone do not show that.
+    /// Whether the ids and offsets show that this copy is not older than the other one. Redis and Valkey take
+    /// a random id when they start from an append-only file, so their offsets alone do not show that.
     pub fn is_known_to_follow(&self, other: &Self) -> bool {
         let is_other = |id: &str| id.starts_with(other.id) || other.id.starts_with(id);
-        match progress(self.id, self.offset).zip(progress(other.id, other.offset)) {
-            Some((own, its)) => own >= its,
-            None => {
-                is_other(self.id) && self.offset >= other.offset
-                    || self.second.is_some_and(|(id, _)| is_other(id))
-            }
+        let signed = progress(self.id, self.offset).zip(progress(other.id, other.offset));
+        match self.second {
+            _ if is_other(self.id) => self.offset >= other.offset,
+            // A master that has started from old files has branched off before the last writes.
+            Some((id, end)) if is_other(id) => end > other.offset,
+            // A replica takes a later id before it gets the writes that it has missed.
+            _ => signed.is_some_and(|(own, its)| own >= its) && self.offset >= other.offset,
         }
     }
 

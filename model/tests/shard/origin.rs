@@ -85,10 +85,12 @@ fn a_shard_without_a_master_gets_the_replica_with_the_latest_write() {
 fn random_ids_do_not_show_which_replica_is_the_later_one() {
     let (early, late, one, other) = (id(50, "abcde"), id(51, "12345"), "e".repeat(40), "f".repeat(40));
     let at = |id, offset| ReplicaData { id, offset, second: None, has_keys: true };
-    assert!(at(&late, 10).is_known_to_follow(&at(&early, 100)));
+    assert!(at(&late, 100).is_known_to_follow(&at(&early, 100)));
+    assert!(!at(&late, 10).is_known_to_follow(&at(&early, 100)));
     assert!(!at(&early, 100).is_known_to_follow(&at(&late, 10)));
     assert!(at(&one, 10).is_known_to_follow(&at(&one, 10)));
     assert!(!at(&one, 9).is_known_to_follow(&at(&one, 10)));
     assert!(!at(&one, 99).is_known_to_follow(&at(&other, 10)));
-    assert!(ReplicaData { second: Some((&other, 11)), ..at(&one, 99) }.is_known_to_follow(&at(&other, 10)));
+    let branched = ReplicaData { second: Some((&other, 11)), ..at(&one, 99) };
+    assert_eq!([10, 11].map(|offset| branched.is_known_to_follow(&at(&other, offset))), [true, false]);
 }
