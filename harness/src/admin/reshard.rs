@@ -159,7 +159,7 @@ pub struct Operator {
     pub migrate_timeout_ms: u64,
     /// Whether a key at the target may be replaced if it has a different value there.
     pub replace: bool,
-    /// Whether a guarded move goes on if a node forbids the messages of its barrier.
+    /// Whether a guarded move goes on if a node forbids the messages of its barrier, or does not answer.
     pub accepts_unchecked: bool,
 }
 

@@ -48,6 +48,46 @@ fn a_barrier_stops_waiting_for_a_node_that_is_forgotten_meanwhile() -> io::Resul
     stage.has_all_keys(TARGET)
 }
 
+#[test]
+#[ignore = "needs redis-server 7.0"]
+fn no_slot_opens_until_a_silent_node_is_marked_as_failed() -> io::Result<()> {
+    const THIRD: usize = 2;
+    let mut stage = Stage::new(&Program::Redis, THIRD)?;
+    let timeout = |c: &Cluster, ms: u32| {
+        c.live().try_for_each(|it| it.ask(&format!("CONFIG SET cluster-node-timeout {ms}")).map(drop))
+    };
+    timeout(&stage.0, 600_000)?;
+    stage.0.nodes[REPLICA].kill();
+    let mut has_waited = false;
+    move_with(&mut stage, |cluster, step| match step {
+        MoveStep::Waiting if !std::mem::replace(&mut has_waited, true) => timeout(cluster, 1500),
+        MoveStep::Importing if cluster.all(|it| Ok(!shows(it, "CLUSTER NODES", "slave,fail ")?))? => {
+            Err(io::Error::other("the barrier has not waited"))
+        }
+        _ => Ok(()),
+    })?;
+    stage.has_all_keys(TARGET)
+}
+
+#[test]
+#[ignore = "needs Redis 8.8"]
+fn no_slot_opens_unless_a_full_node_is_known_to_have_the_messages_of_its_peers() -> io::Result<()> {
+    let mut stage = Stage::new(&redis_8(), TARGET)?;
+    // The source takes no subscriber, and does not show its counter either.
+    stage.0.nodes[SOURCE].ask("CONFIG SET maxmemory 1")?;
+    stage.0.nodes[SOURCE].ask("ACL SETUSER default -cluster|info")?;
+    let mut has_waited = false;
+    move_with(&mut stage, |cluster, step| match step {
+        MoveStep::Waiting if shows(&cluster.nodes[SOURCE], "INFO commandstats", "cmdstat_publish:")? => {
+            has_waited = true;
+            cluster.nodes[SOURCE].ask("ACL SETUSER default +cluster|info").map(drop)
+        }
+        MoveStep::Importing if !has_waited => Err(io::Error::other("the barrier has not waited")),
+        _ => Ok(()),
+    })?;
+    stage.has_all_keys(TARGET)
+}
+
 /// Each value has 100 kB, and the source limits its replies.
 fn with_reply_limit(limit: &str) -> io::Result<Stage> {
     let stage = Stage::new(&Program::Redis, TARGET)?;

@@ -74,7 +74,8 @@ fn a_master_that_refuses_writes_for_lack_of_memory_gives_its_slot() -> io::Resul
         let source = &stage.0.nodes[SOURCE];
         source.ask("CONFIG SET maxmemory 1")?;
         assert!(source.ask("SET {06S}more v").is_err_and(|e| e.to_string().contains("OOM")));
-        done(&words(&stage.reshard("--accept-crashes")))?;
+        let out = done(&words(&stage.reshard("--accept-crashes")))?;
+        assert!(!out.text().contains("has not waited"), "{}", out.text());
         assert_eq!(stage.0.nodes[REPLICA].ask("DBSIZE")?, Value::Int(KEYS));
         stage.has_all_keys(TARGET)
     })

@@ -227,7 +227,7 @@ impl Operator {
             Wait::Replica(master) => self.wait_for_replica(&master, it, observer),
             Wait::KnowsMaster { by, master } => self.wait_until_known(&master, &by, it, observer),
             Wait::Demoted(master) => self.wait_until_demoted(master, it, observer),
-            Wait::Agreement => self.wait_for_agreement(it, observer),
+            Wait::Agreement => self.wait_for_agreement(it, true, observer),
             Wait::AllReplicas(master) => self.wait_for_all_replicas(master, it, observer),
             Wait::KnowsOwner { by, owner } => self.wait_until_owner_is_known((by, owner), it, observer),
             other => Err(unknown(&other)),

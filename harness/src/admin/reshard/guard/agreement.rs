@@ -2,6 +2,7 @@
 //!
 //! A node sends on its own connection to each peer, so its PUBLISH arrives after its older messages. On the
 //! connection of the peer it only answers pings, and CLUSTER NODES shows which of these are open.
+//! A full node of Redis 8 takes no subscriber, so its counter of messages shows what has arrived.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -11,6 +12,7 @@ use slotproof_model::recipe::Dissent;
 use slotproof_model::{Flags, NodeId, Saved, SavedNode};
 
 use super::{REPLY_TIMEOUT, connect};
+use crate::admin::observe::Reading;
 use crate::admin::reshard::peer::{CLOSED, error_reply};
 use crate::admin::reshard::waits::pause;
 use crate::admin::reshard::{Move, Observer, Operator, Peer};
@@ -23,23 +25,26 @@ const LONGEST_PAUSE: Duration = Duration::from_millis(200);
 
 /// Pings without an answer: the sender, the receiver, and the time.
 type Pings = BTreeSet<(NodeId, NodeId, u64)>;
-/// The nodes that take part. A node that does not answer is removed.
+/// The nodes that take part.
 type Running = BTreeMap<NodeId, SavedNode>;
+/// A number of published messages for each node.
+type Counts = BTreeMap<NodeId, u64>;
 
 impl Operator {
-    /// Passes the barrier.
+    /// Passes the barrier. If a slot `opens` after it, it waits for a silent node until that is marked FAIL.
     ///
     /// # Errors
     /// When the nodes do not agree in time, one forbids the channel, or the observer stops the operator.
     pub(in crate::admin::reshard) fn wait_for_agreement(
         &mut self,
         it: &Move,
+        opens: bool,
         observer: Observer<'_>,
     ) -> io::Result<()> {
+        let needs_all = opens && !self.accepts_unchecked && !self.guard.gives_up_absent;
         let (nodes, timeout) = self.ask_another(&it.from, |master| {
             Ok((master.view()?.saved.nodes, master.node_timeout_or_usual()))
         })?;
-        let runs = |node: &SavedNode| !node.flags.any(Flags::FAIL.with(Flags::NOADDR).with(Flags::HANDSHAKE));
         let mut running: Running = nodes.into_iter().filter(runs).map(|node| (node.id, node)).collect();
         for (id, master) in &self.masters {
             if let Some(node) = running.get_mut(id) {
@@ -49,13 +54,13 @@ impl Operator {
         let (begun, limit) = (Instant::now(), timeout.saturating_mul(2).saturating_add(MARGIN));
         let mut older: Option<Pings> = None;
         loop {
-            let why = match (self.compare_views(&mut running), older.take()) {
+            let why = match (self.compare_views(&mut running, needs_all), older.take()) {
                 (Ok(open), Some(before)) if open.is_disjoint(&before) => return Ok(()),
                 (Ok(_), before @ Some(_)) => {
                     older = before;
                     "a ping between two of them has no answer".to_string()
                 }
-                (Ok(open), None) => match self.flush_links(&mut running) {
+                (Ok(open), None) => match self.flush_links(&mut running, needs_all) {
                     Err(e) if !is_forbidden(&e) => e.to_string(),
                     flushed => {
                         flushed.or_else(|e| self.go_on_unflushed(&e))?;
@@ -73,7 +78,7 @@ impl Operator {
             }
             pause(it, observer, LONGEST_PAUSE.min(begun.elapsed() / 4))?;
             if older.is_none() {
-                self.leave_out_forgotten(it, &mut running);
+                self.leave_out_gone(it, &mut running);
             }
         }
     }
@@ -91,36 +96,49 @@ impl Operator {
         Ok(())
     }
 
+    /// Lets the barrier pass without the answer of one node, unless it `needs_all`.
+    fn do_without(&mut self, error: &io::Error, needs_all: bool) -> io::Result<()> {
+        if needs_all {
+            return Err(io::Error::other(format!(
+                "{error} (--accept-risk unchecked goes on without that node)"
+            )));
+        }
+        self.guard.warn(format!("The move has not waited for the agreement of one node: {error}"));
+        Ok(())
+    }
+
     /// Removes the nodes that a barrier would not wait for if it began now. A node of Valkey that runs on after
     /// CLUSTER FORGET introduces itself again and again, and each time it is forgotten within a second or so.
-    fn leave_out_forgotten(&mut self, it: &Move, running: &mut Running) {
+    fn leave_out_gone(&mut self, it: &Move, running: &mut Running) {
         if let Ok(view) = self.ask_another(&it.from, Peer::view) {
-            running
-                .retain(|id, node| !node.slots.is_empty() || view.saved.nodes.iter().any(|it| it.id == *id));
+            running.retain(|id, node| {
+                view.saved.nodes.iter().find(|it| it.id == *id).map_or(!node.slots.is_empty(), runs)
+            });
         }
     }
 
     /// Returns the open pings if all views agree, or else the first difference.
-    fn compare_views(&mut self, running: &mut Running) -> Result<Pings, String> {
+    fn compare_views(&mut self, running: &mut Running, needs_all: bool) -> Result<Pings, String> {
         let (ids, mut open) = (Vec::from_iter(running.keys().copied()), Pings::new());
         let (mut first, mut difference): (Option<Saved>, _) = (None, None);
         // The first request after a restart fails, although the node takes part in the cluster.
         let view =
             |peer: &mut Peer| peer.view().or_else(|e| if e.kind() == CLOSED { peer.view() } else { Err(e) });
-        running.retain(|id, node| match self.guard.watch(node, &self.access).and_then(view) {
-            Ok(view) => {
-                let pings = view.beside.iter().filter(|(to, it)| it.ping_sent_ms != 0 && *to != id);
-                open.extend(pings.map(|(to, it)| (*id, *to, it.ping_sent_ms)));
-                let first = first.get_or_insert_with(|| view.saved.clone());
-                let found = || Some((first.me, *id, Dissent::between(first, &view.saved, &ids)?));
-                difference = difference.or_else(found);
-                true
+        for (id, node) in running.clone() {
+            match self.guard.watch(&node, &self.access).and_then(view) {
+                Ok(view) => {
+                    let pings = view.beside.iter().filter(|(to, it)| it.ping_sent_ms != 0 && **to != id);
+                    open.extend(pings.map(|(to, it)| (id, *to, it.ping_sent_ms)));
+                    let first = first.get_or_insert_with(|| view.saved.clone());
+                    let found = || Some((first.me, id, Dissent::between(first, &view.saved, &ids)?));
+                    difference = difference.or_else(found);
+                }
+                Err(e) => {
+                    self.do_without(&e, needs_all).map_err(|e| e.to_string())?;
+                    running.remove(&id);
+                }
             }
-            Err(e) => {
-                self.guard.warn(left_out(&e));
-                false
-            }
-        });
+        }
         open.retain(|(_, to, _)| running.contains_key(to));
         let Some((one, other, (about, dissent))) = difference else { return Ok(open) };
         let [one, other, about] = [one, other, about].map(|id| {
@@ -139,20 +157,20 @@ impl Operator {
     }
 
     /// Lets each node publish a message, and waits until all nodes have all of these.
-    fn flush_links(&mut self, running: &mut Running) -> io::Result<()> {
-        let mut listeners = Vec::new();
+    fn flush_links(&mut self, running: &mut Running, needs_all: bool) -> io::Result<()> {
+        let (mut listeners, mut full) = (Vec::new(), Running::new());
         for node in running.values() {
             let (mut listener, words) = (connect(node, &self.access)?, ["SUBSCRIBE", CHANNEL]);
             match listener.call(&words)? {
                 Value::Array(_) => listeners.push(listener),
                 // A full master of Redis takes no subscriber, and a move is what relieves it. It still publishes.
-                Value::Error(e) if e.starts_with("OOM ") => self.guard.warn(format!(
-                    "It is not known whether old heartbeats were on their way to {}, which is full",
-                    listener.address()
-                )),
+                Value::Error(e) if e.starts_with("OOM ") => drop(full.insert(node.id, node.clone())),
                 other => return Err(listener.unexpected(&words, &other)),
             }
         }
+        let before = (!full.is_empty()).then(|| {
+            io::Result::Ok([self.count(running, count_published)?, self.count(&full, count_received)?])
+        });
         let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos();
         let mut sent = BTreeSet::new();
         for node in running.clone().values() {
@@ -162,7 +180,7 @@ impl Operator {
                 Err(e) if e.kind() == CLOSED || error_reply(&e).is_some() => return Err(e),
                 // A node whose writes are paused holds PUBLISH back.
                 Err(e) => {
-                    self.guard.warn(left_out(&e));
+                    self.do_without(&e, needs_all)?;
                     running.remove(&node.id);
                 }
             }
@@ -178,8 +196,50 @@ impl Operator {
                 }
             }
         }
-        Ok(())
+        let Some(before) = before else { return Ok(()) };
+        let counted = before.and_then(|before| self.await_counts(running, &full, &before));
+        counted.or_else(|e| self.do_without(&e, needs_all))
     }
+
+    /// Waits until each full node has received as many messages as the others have published since `before`.
+    /// Those are counted over the longer time, so a new message of a client can't stand in for a missing one.
+    fn await_counts(&mut self, running: &Running, full: &Running, before: &[Counts; 2]) -> io::Result<()> {
+        let begun = Instant::now();
+        loop {
+            let (received, published) =
+                (self.count(full, count_received)?, self.count(running, count_published)?);
+            let lacks = |node: &&SavedNode| {
+                let others = published.iter().filter(|(id, _)| **id != node.id);
+                let due = others.map(|(id, now)| now.saturating_sub(before[0][id]).max(1));
+                received[&node.id].saturating_sub(before[1][&node.id]) < due.fold(0, u64::saturating_add)
+            };
+            let Some(node) = full.values().find(lacks) else { return Ok(()) };
+            if begun.elapsed() > REPLY_TIMEOUT {
+                let why =
+                    "it is full, and its counter does not show that the messages of its peers have arrived";
+                return Err(self.guard.watch(node, &self.access)?.wrong("CLUSTER INFO", &why));
+            }
+            std::thread::park_timeout(LONGEST_PAUSE.min(begun.elapsed() / 4));
+        }
+    }
+
+    fn count(&mut self, nodes: &Running, count: fn(&mut Peer) -> io::Result<u64>) -> io::Result<Counts> {
+        nodes.values().map(|node| Ok((node.id, count(self.guard.watch(node, &self.access)?)?))).collect()
+    }
+}
+
+fn runs(node: &SavedNode) -> bool {
+    !node.flags.any(Flags::FAIL.with(Flags::NOADDR).with(Flags::HANDSHAKE))
+}
+
+fn count_published(node: &mut Peer) -> io::Result<u64> {
+    let counters = Reading::take_sections(node, &["commandstats"])?.required(node)?;
+    Ok(counters.info.ok().and_then(|it| it.calls("publish")).unwrap_or(0))
+}
+
+fn count_received(node: &mut Peer) -> io::Result<u64> {
+    let counters = Reading::take(node)?.cluster.map_err(|why| node.wrong("CLUSTER INFO", &why))?;
+    Ok(counters.number("cluster_stats_messages_publish_received").unwrap_or(0))
 }
 
 /// Whether a node has refused a request, and would do so again.
@@ -187,8 +247,4 @@ fn is_forbidden(error: &io::Error) -> bool {
     error_reply(error)
         .map(|text| Value::Error(text.into()))
         .is_some_and(|it| it.is_denied() || it.is_unknown())
-}
-
-fn left_out(error: &io::Error) -> String {
-    format!("The move has not waited for the agreement of one node: {error}")
 }

@@ -280,7 +280,7 @@ impl Operator {
 
     /// Passes the barrier after the last guarded move.
     pub(super) fn conclude(&mut self, observer: Observer<'_>) -> io::Result<()> {
-        self.guard.unsettled.take().map_or(Ok(()), |last| self.wait_for_agreement(&last, observer))
+        self.guard.unsettled.take().map_or(Ok(()), |last| self.wait_for_agreement(&last, false, observer))
     }
 
     fn is_open(&mut self, it: &Move) -> io::Result<bool> {
