@@ -63,8 +63,12 @@ impl Stage {
     }
 
     fn journals(&self) -> usize {
+        self.files("journal")
+    }
+
+    fn files(&self, extension: &str) -> usize {
         let files = std::fs::read_dir(self.0.dir().join("slotproof")).into_iter().flatten().flatten();
-        files.filter(|file| file.path().extension().is_some_and(|it| it == "journal")).count()
+        files.filter(|file| file.path().extension().is_some_and(|it| it == extension)).count()
     }
 
     /// Starts a move, and returns when keys have moved that the replica has not heard of.
@@ -132,7 +136,7 @@ impl Stage {
             assert_eq!(owner.ask(&format!("GET {{06S}}{n}"))?.text(), Some(n.to_string()));
             assert!(matches!(owner.ask(&format!("TTL {{06S}}{n}"))?, Value::Int(1..=9001)));
         }
-        assert_eq!((owner.ask("DBSIZE")?, self.journals()), (Value::Int(KEYS), 0));
+        assert_eq!((owner.ask("DBSIZE")?, self.journals(), self.files("early")), (Value::Int(KEYS), 0, 0));
         Ok(())
     }
 }

@@ -88,6 +88,29 @@ fn no_slot_opens_unless_a_full_node_is_known_to_have_the_messages_of_its_peers()
     stage.has_all_keys(TARGET)
 }
 
+#[test]
+#[ignore = "needs redis-server 7.0"]
+fn a_batch_outlives_the_tool_and_the_target_if_the_tool_never_sees_its_reply() -> io::Result<()> {
+    let mut stage = Stage::new(&Program::Redis, TARGET)?;
+    let [source, target, replica] = [SOURCE, TARGET, REPLICA].map(|n| &stage.0.nodes[n]);
+    target.ask("CONFIG SET min-replicas-to-write 2")?;
+    let mover = stage.start(&stage.reshard("--no-plan --timeout 600000"))?;
+    stage.0.wait("a refused MIGRATE", |_| shows(source, "INFO commandstats", "cmdstat_migrate:"))?;
+    replica.ask("CLIENT PAUSE 600000 WRITE")?;
+    target.ask("CLIENT PAUSE 600000 WRITE")?;
+    target.ask("CONFIG SET min-replicas-to-write 0")?;
+    stage.0.wait("MIGRATE waits", |_| shows(target, "CLIENT LIST", " flags=b"))?;
+    drop(mover);
+    target.ask("CLIENT UNPAUSE")?;
+    assert_eq!((source.ask("DBSIZE")?, stage.journals()), (Value::Int(KEYS - 10), 0));
+    stage.replace(TARGET)?;
+    let line = format!("fix {} --yes --fix-with-unreachable-masters", stage.0.nodes[SOURCE].address());
+    assert_eq!(stage.start(&line)?.0.wait()?.code(), Some(3));
+    assert!(stage.start(&format!("{line} --restore-kept"))?.0.wait()?.success());
+    // The successor has no key, so `fix` leaves the slot with the source.
+    stage.has_all_keys(SOURCE)
+}
+
 /// Each value has 100 kB, and the source limits its replies.
 fn with_reply_limit(limit: &str) -> io::Result<Stage> {
     let stage = Stage::new(&Program::Redis, TARGET)?;
@@ -142,13 +165,13 @@ fn a_batch_whose_reply_is_lost_outlives_its_target() -> io::Result<()> {
     source.ask("CONFIG SET rdbcompression no")?;
     (0..KEYS).try_for_each(|n| source.ask(&format!("SETRANGE {{06S}}{n} 100000 x")).map(drop))?;
     let mut mover = stage.stall()?;
-    // The tool has read the limit before, so it loses the reply for the second batch. The replica
-    // catches up with the first batch while the source holds the second one back.
+    // The limit comes after the tool has read the second batch, so it loses the reply of that MIGRATE.
+    // The replica catches up with the first batch while the source holds the second one back.
     let limit = |value| source.connect()?.ask(&["CONFIG", "SET", "client-output-buffer-limit", value]);
-    limit("normal 400kb 0 0")?;
     source.ask("CLIENT PAUSE 600000 WRITE")?;
     replica.ask("CLIENT UNPAUSE")?;
-    stage.0.wait("the first batch is replicated", |_| Ok(stage.journals() == 0))?;
+    stage.0.wait("the second batch is read", |_| Ok(stage.journals() == 0 && stage.files("early") == 1))?;
+    limit("normal 400kb 0 0")?;
     replica.ask("CLIENT PAUSE 600000 WRITE")?;
     source.ask("CLIENT UNPAUSE")?;
     stage.0.wait("the second batch is saved", |_| Ok(stage.journals() == 1))?;

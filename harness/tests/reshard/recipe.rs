@@ -143,7 +143,9 @@ fn a_reshard_follows_its_plan(program: &Program) -> io::Result<()> {
         assert_eq!(sent.pop().as_deref(), Some(EPOCHS), "the verdict reads CLUSTER INFO of each node");
         if matches!(program, Program::Redis) {
             // A guarded move takes one slot after the other. Its journal is in the worlds with a replica.
-            let one = [&explored[..3], &["node_0: EXEC".into()], &explored[3..]].concat();
+            // The first transaction only reads the batch.
+            let exec = ["node_0: EXEC".to_string()];
+            let one = [&explored[..2], &exec, &explored[2..3], &exec, &explored[3..]].concat();
             assert_eq!(sent.pop().as_deref(), Some("barrier"));
             assert_eq!(sent, vec![one; slots.parse().expect("a number")].concat());
             assert!(plan.stdout.contains("waits for agreement"), "{}", plan.text());

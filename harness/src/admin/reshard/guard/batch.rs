@@ -1,9 +1,9 @@
 //! Moves a batch of keys and reads their values in one transaction. So the journal has exactly what has left
 //! the source, and no client has to be paused.
 //!
-//! The keys leave even if the reply with their values is lost. So a source that limits its replies
-//! first has to send the values alone, and a value that it does not send stays (`oversized`). After
-//! any other lost reply they are read from the target.
+//! The keys leave even if the reply with their values is lost, or this program is killed. So the source first
+//! sends the values alone, for the early file, and a value that it does not send stays (`oversized`). After
+//! a lost reply the journal is filled from the target.
 //!
 //! A full master of Redis 7.0 or 7.2 refuses each transaction. It gets the same requests without one, and
 //! the target then corrects values that a client has changed in between.
@@ -85,22 +85,24 @@ impl Operator {
         for _ in 0..=keys.len() {
             // The source has to list its keys again after each part of a divided batch.
             self.forget_ahead();
-            if !self.fits_journal(it, &keys)? {
+            let Some(entries) = self.read_batch(it, &keys, migrate_time(timeout_ms))? else {
                 let (first, second) = keys.split_at(keys.len() / 2);
                 self.pace.shrink_to(first.len());
                 return match self.migrate_with_journal(it, (route, option), first, observer)? {
                     Value::Status(_) => self.migrate_with_journal(it, (route, option), second, observer),
                     refusal => Ok(refusal),
                 };
-            }
+            };
+            self.save_early(entries)?;
             let source = self.master(&it.from)?;
             let migrate = migrate_words((route, source.database()), &login, timeout_ms, option, &keys);
             let begun = Instant::now();
             match transact(source, migrate, &keys, migrate_time(timeout_ms))? {
-                Attempt::Lacks(gone) if gone.is_empty() => {}
+                Attempt::Lacks(gone) if gone.is_empty() => self.guard.discard_early(),
                 Attempt::Lacks(gone) => {
+                    self.guard.discard_early();
                     // No client can write these at the source again. MIGRATE removes those that have expired.
-                    let reply = source.migrate(route, &login, timeout_ms, None, &gone)?;
+                    let reply = self.master(&it.from)?.migrate(route, &login, timeout_ms, None, &gone)?;
                     let gone = BTreeSet::from_iter(gone);
                     keys.retain(|key| !gone.contains(key));
                     if keys.is_empty() {
@@ -121,7 +123,9 @@ impl Operator {
                     self.adapt_batch(&reply, keys.len(), begun.elapsed());
                     self.add_to_journal(entries);
                     self.ask_ahead_after_batch(it);
-                    return self.empty_journal(it, observer).map(|()| reply);
+                    self.empty_journal(it, observer)?;
+                    self.guard.discard_early();
+                    return Ok(reply);
                 }
                 Attempt::Interleaved(reply, entries) => {
                     self.adapt_batch(&reply, keys.len(), begun.elapsed());
@@ -131,11 +135,25 @@ impl Operator {
                     }
                     self.add_to_journal(entries);
                     self.secure_from_target(it, &keys, observer)?;
-                    return self.empty_journal(it, observer).map(|()| reply);
+                    self.empty_journal(it, observer)?;
+                    self.guard.discard_early();
+                    return Ok(reply);
                 }
             }
         }
         Err(self.master(&it.from)?.wrong("EXEC", &"it is redirected again and again"))
+    }
+
+    /// Writes the early file of a batch.
+    fn save_early(&mut self, entries: Vec<Entry>) -> io::Result<()> {
+        let Some(journal) = self.guard.journal.as_ref().filter(|_| !entries.is_empty()) else {
+            return Ok(());
+        };
+        let empty = Journal::new(journal.slot, journal.shard.clone(), journal.history.clone());
+        let mut early = Journal { entries, database: self.guard.database, ..empty };
+        directory().and_then(|path| early.save_early(&path)).map_err(|e| unsaved(e.kind()))?;
+        self.guard.early = Some(early);
+        Ok(())
     }
 
     /// Adds keys to the journal, in place of older values of them.
@@ -158,7 +176,7 @@ impl Operator {
         copied.or_else(|_| self.wait_for_all_replicas(it.to, it, observer)).inspect_err(|_| {
             self.guard.doubts.push(format!(
                 "Slot {} may lack up to {} keys. The reply with their values was lost, and no replica has confirmed \
-                 them, so only the target of the move may have a copy",
+                 them. slotproof cluster fix names those that are missing, and can restore them",
                 it.slot,
                 keys.len()
             ));
@@ -176,6 +194,9 @@ impl Operator {
                 "The journal was kept only in memory ({}). Set XDG_STATE_HOME to a directory for it",
                 e.kind()
             ));
+        }
+        if self.guard.journal.as_ref().is_some_and(|it| it.file.is_some()) {
+            self.guard.discard_early();
         }
     }
 }
@@ -270,7 +291,7 @@ fn departed(keys: &[Vec<u8>], mut payloads: Vec<Value>) -> (Value, Vec<Entry>) {
 }
 
 /// Returns the entry for the replies to DUMP and PTTL, if the key exists.
-fn entry(key: &[u8], payload: Value, life: &Value) -> Option<Entry> {
+pub(super) fn entry(key: &[u8], payload: Value, life: &Value) -> Option<Entry> {
     let (Value::Bulk(payload), &Value::Int(ms @ -1..)) = (payload, life) else { return None };
     let expires_at_ms = u64::try_from(ms).ok().map(|ms| now_ms().saturating_add(ms));
     Some(Entry { key: key.to_vec().into(), payload: payload.into(), expires_at_ms })

@@ -1,5 +1,7 @@
-//! The journal of a guarded move, and its file. The file is written only when a batch is late, so that
-//! `fix` can restore the keys after the operator has ended.
+//! The journal of a guarded move, and its files, from which `fix` restores keys after the operator has ended.
+//!
+//! An *early* file has the values that were read just before a batch. The journal itself has those that have
+//! left, and replaces that file only when the batch is late.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -19,6 +21,7 @@ const MAGIC_WITH_DATABASE: &[u8] = b"slotproof journal 2\n";
 /// A journal has the values of one reply, and the names of their keys.
 const MAX_BYTES: usize = 2 * MAX_REPLY;
 const EXTENSION: &str = "journal";
+const EARLY: &str = "early";
 pub(super) const KEPT: &str = "kept";
 
 /// The keys that have left a source, and that the replicas of the target may lack. A saved journal without keys
@@ -64,9 +67,9 @@ pub(super) fn try_directory() -> io::Result<()> {
     tempfile::tempfile_in(directory)?.write_all(MAGIC)
 }
 
-/// Returns the files of journals, of any cluster.
+/// Returns the files of journals and the early files, of any cluster.
 pub(super) fn saved() -> Vec<PathBuf> {
-    files(EXTENSION)
+    [files(EXTENSION), files(EARLY)].concat()
 }
 
 pub(super) fn files(extension: &str) -> Vec<PathBuf> {
@@ -88,8 +91,22 @@ impl Journal {
         self.entries.is_empty()
     }
 
+    pub(super) fn is_early(&self) -> bool {
+        self.file.as_ref().and_then(|path| path.extension()).is_some_and(|it| it == EARLY)
+    }
+
     /// Writes the journal to a file that only this user can read, in the place of its older one.
     pub(super) fn save(&mut self, directory: &Path) -> io::Result<()> {
+        self.write(directory, EXTENSION)
+    }
+
+    /// Like [`Self::save`] without an fsync, which can take longer than the MIGRATE of a batch.
+    pub(super) fn save_early(&mut self, directory: &Path) -> io::Result<()> {
+        self.write(directory, EARLY)
+    }
+
+    fn write(&mut self, directory: &Path, extension: &str) -> io::Result<()> {
+        let syncs = extension != EARLY;
         std::fs::create_dir_all(directory)?;
         let mut file = tempfile::NamedTempFile::new_in(directory)?;
         let (magic, bytes) = match self.database {
@@ -98,12 +115,14 @@ impl Journal {
         };
         file.write_all(magic)?;
         file.write_all(&bytes.map_err(io::Error::other)?)?;
-        file.as_file().sync_all()?;
-        let name = format!("slot-{}-{}-{}.{EXTENSION}", self.slot, now_ms(), std::process::id());
+        if syncs {
+            file.as_file().sync_all()?;
+        }
+        let name = format!("slot-{}-{}-{}.{extension}", self.slot, now_ms(), std::process::id());
         let path = self.file.clone().unwrap_or_else(|| directory.join(name));
         file.persist(&path)?;
         self.file = Some(path);
-        File::open(directory)?.sync_all()
+        if syncs { File::open(directory)?.sync_all() } else { Ok(()) }
     }
 
     /// Moves the keys to a file that is [restored only on request](super::kept).

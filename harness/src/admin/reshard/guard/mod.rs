@@ -82,6 +82,8 @@ pub(super) struct Guard {
     /// The master that each node had when it was last seen as a replica.
     pub(super) followed: BTreeMap<NodeId, NodeId>,
     journal: Option<Journal>,
+    /// The early file of the last batch, until the journal is saved or the batch is replicated.
+    early: Option<Journal>,
     /// Whether each MIGRATE adds its keys to the journal.
     pub(super) is_recording: bool,
     /// The batches of each open slot that both masters may have, each with its database.
@@ -120,6 +122,11 @@ impl Guard {
     /// Whether a move has failed while a batch was not replicated.
     pub(super) fn holds_batch(&self) -> bool {
         self.journal.is_some()
+    }
+
+    /// Deletes the early file. If that fails, the next run finds it obsolete.
+    fn discard_early(&mut self) {
+        let _ = self.early.take().map(|mut it| it.clear());
     }
 
     /// Forgets the keys that have left the source of another slot.

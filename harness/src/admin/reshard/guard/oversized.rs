@@ -2,10 +2,13 @@
 //! journal would lack it, and a failover of the target could lose it.
 
 use std::io;
+use std::time::Duration;
 
 use slotproof_model::key_slot;
 
 use super::NO_JOURNAL;
+use super::batch::entry;
+use super::journal::Entry;
 use crate::admin::reshard::peer::{CLOSED, short};
 use crate::admin::reshard::{Move, Operator, Peer, Size};
 use crate::admin::resp::{MAX_BULK, Value};
@@ -33,15 +36,6 @@ pub(super) struct ReplyLimits {
     of_all_clients: u64,
 }
 
-/// Returns the length of all values in a reply.
-fn bytes_in(reply: &Value) -> u64 {
-    match reply {
-        Value::Bulk(value) => value.len() as u64,
-        Value::Array(replies) => replies.iter().map(bytes_in).sum(),
-        _ => 0,
-    }
-}
-
 impl Peer {
     fn reply_limits(&mut self) -> io::Result<ReplyLimits> {
         let of_client = self.directive("client-output-buffer-limit")?.and_then(|it| limit_of_normal(&it));
@@ -56,26 +50,33 @@ impl Peer {
         Ok(ReplyLimits { least: of_client.unwrap_or(0).min(of_all_clients), of_all_clients })
     }
 
-    /// Whether the values of these keys arrive in one reply. This reads them.
-    fn sends_values(&mut self, keys: &[Vec<u8>], limits: ReplyLimits) -> io::Result<bool> {
+    /// Reads the values of these keys. Returns `None` if they do not arrive in one reply.
+    fn read_values(&mut self, keys: &[Vec<u8>], limits: ReplyLimits) -> io::Result<Option<Vec<Entry>>> {
         let each = |command: &'static str| keys.iter().map(move |key| vec![command.as_bytes(), key]);
         let reads = Vec::from_iter(["DUMP", "PTTL", "PTTL"].into_iter().flat_map(each));
         let transaction = [&[vec![&b"MULTI"[..]]], &reads[..], &[vec![&b"EXEC"[..]]]].concat();
         let process = self.run_id()?;
-        let is_full = |reply: &Value| matches!(reply, Value::Error(e) if e.starts_with("OOM "));
-        let sent = match self.call_all(&transaction) {
-            Ok(replies) if replies.iter().any(is_full) => self.call_all(&reads),
-            other => other,
-        };
+        // A full master refuses the transaction, and so does one that lacks one of the keys.
+        let sent = self.call_all(&transaction).and_then(|mut replies| match replies.pop() {
+            Some(Value::Array(replies)) if replies.len() == reads.len() => Ok(replies),
+            _ => self.call_all(&reads),
+        });
         let error = match sent {
-            Ok(replies) => return Ok(replies.iter().map(bytes_in).sum::<u64>() < limits.of_all_clients),
+            Ok(mut payloads) => {
+                let lives = payloads.split_off(keys.len());
+                let all = keys.iter().zip(payloads).zip(&lives);
+                let entries =
+                    Vec::from_iter(all.filter_map(|((key, payload), life)| entry(key, payload, life)));
+                let bytes: u64 = entries.iter().map(|it| it.payload.len() as u64).sum();
+                return Ok((bytes < limits.of_all_clients).then_some(entries));
+            }
             Err(error) => error,
         };
         if ![CLOSED, io::ErrorKind::FileTooLarge].contains(&error.kind()) || self.run_id()? != process {
             self.disconnect();
             return Err(error);
         }
-        Ok(false)
+        Ok(None)
     }
 
     /// Tries the largest of these keys that may exceed a limit. If one does, returns the reason for
@@ -98,7 +99,7 @@ impl Peer {
         }
         large.sort_unstable();
         for (_, key) in large.into_iter().rev().take(MAX_TRIED) {
-            if !self.sends_values(std::slice::from_ref(key), limits)? {
+            if self.read_values(std::slice::from_ref(key), limits)?.is_none() {
                 return Ok(Some(self.why_oversized(key)));
             }
         }
@@ -118,35 +119,30 @@ impl Peer {
 }
 
 impl Operator {
-    /// Whether the journal can get the values of these keys in one batch.
+    /// Reads the values of a batch before it leaves. Returns `None` if the journal can't get them at once.
     ///
     /// # Errors
     /// When it is a single key that does not fit, or the source does not answer.
-    pub(super) fn fits_journal(&mut self, it: &Move, keys: &[Vec<u8>]) -> io::Result<bool> {
+    pub(super) fn read_batch(
+        &mut self,
+        it: &Move,
+        keys: &[Vec<u8>],
+        time: Duration,
+    ) -> io::Result<Option<Vec<Entry>>> {
         if !self.guard.reply_limits.contains_key(&it.from) {
             let limits = self.master(&it.from)?.reply_limits()?;
             self.guard.reply_limits.insert(it.from, limits);
         }
         let limits = self.guard.reply_limits[&it.from];
-        let is_certain = limits.least == OWN_LIMIT && self.are_small(it, keys)?;
         let source = self.master(&it.from)?;
-        match (is_certain || source.sends_values(keys, limits)?, keys) {
-            (false, [key]) => Err(io::Error::new(NO_JOURNAL, source.why_oversized(key))),
-            (fits, _) => Ok(fits),
+        let mut read = || source.slowly(time, |source| source.read_values(keys, limits));
+        match (read()?, keys) {
+            // The connection may have been closed for another reason.
+            (None, [key]) => {
+                read()?.map(Some).ok_or_else(|| io::Error::new(NO_JOURNAL, source.why_oversized(key)))
+            }
+            (entries, _) => Ok(entries),
         }
-    }
-
-    /// Whether these keys together stay far below the limit of this program.
-    fn are_small(&mut self, it: &Move, keys: &[Vec<u8>]) -> io::Result<bool> {
-        if self.large_bytes(it, keys) < OWN_LIMIT / MARGIN {
-            return Ok(true);
-        }
-        let bytes = self.master(&it.from)?.sizes_by_usage(keys)?.into_iter().map(|size| match size {
-            Size::Bytes(bytes) => bytes,
-            Size::Gone => 0,
-            Size::Unknown => u64::MAX,
-        });
-        Ok(bytes.fold(0, u64::saturating_add) < OWN_LIMIT / MARGIN)
     }
 
     /// Keeps a slot closed if it has such a value among the large keys that the plan has not seen.

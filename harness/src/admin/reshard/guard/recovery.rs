@@ -58,7 +58,20 @@ impl Operator {
         it: &Move,
         observer: Observer<'_>,
     ) -> io::Result<()> {
-        self.empty_journal(it, observer).map(|()| self.guard.journal = None)
+        self.empty_journal(it, observer).map(|()| self.guard.journal = None)?;
+        let early = self.guard.early.take().filter(|early| early.slot == it.slot);
+        early.map_or(Ok(()), |early| self.settle_early(early, it, observer))
+    }
+
+    /// Deletes an early file when the replicas of the target have all that may have left. If the target has
+    /// restarted or was replaced, the file is kept. Only the user may restore its keys, because they may never
+    /// have left, and clients may have changed them since they were read.
+    fn settle_early(&mut self, mut early: Journal, it: &Move, observer: Observer<'_>) -> io::Result<()> {
+        if early.fate(&Position::of_master(self.master(&it.to)?)?) != Fate::Received {
+            return early.keep(&directory()?);
+        }
+        self.wait_for_all_replicas(it.to, it, observer)?;
+        early.clear()
     }
 
     /// Restores the keys if the target has missed them. Returns a position of the target behind them.
@@ -126,6 +139,12 @@ impl Operator {
             let Some(&to) = journal.shard.iter().find(|id| self.masters.contains_key(id)) else { continue };
             if journal.is_departure() {
                 self.drop_if_obsolete(journal, to)?;
+            } else if journal.is_early() {
+                let it = Move { slot: journal.slot, from: to, to };
+                match self.settle_early(journal, &it, &mut |_, _| ControlFlow::Continue(())) {
+                    Err(e) if may_lag && is_unconfirmed(&e) => {}
+                    other => other?,
+                }
             } else if let Some(from) = self.source_of(&journal)? {
                 let it = Move { slot: journal.slot, from, to };
                 (self.guard.journal, has_resumed) = (Some(journal), true);
