@@ -115,6 +115,38 @@ fn keys_of_redis_8_come_back() -> io::Result<()> {
 
 #[test]
 #[ignore = "needs Redis 8.8"]
+fn idempotent_producers_are_left_out_only_with_consent() -> io::Result<()> {
+    let cluster = formed(&redis_8(), 1, &["--appendonly", "yes", "--appendfsync", "always"])?;
+    let (node, address) = (&cluster.nodes[0], entry(&cluster));
+    let Value::Array(dir) = node.ask("CONFIG GET dir")? else { panic!("no directive") };
+    let log = Path::new(&dir[1].text().expect("a path")).join("appendonlydir");
+    let copy_of_log = || -> io::Result<TempDir> {
+        let copy = TempDir::new()?;
+        for file in fs::read_dir(&log)?.flatten() {
+            fs::copy(file.path(), copy.path().join(file.file_name()))?;
+        }
+        Ok(copy)
+    };
+    node.ask("XADD stream * idmp field")?;
+    let harmless = copy_of_log()?;
+    node.ask("XADD stream IDMP producer 1 * f v")?;
+    let (dump, requests) = (saved(&cluster)?, copy_of_log()?);
+    node.ask("BGREWRITEAOF")?;
+    cluster.wait("the rewrite has ended", |_| Ok(!log.join("appendonly.aof.1.incr.aof").exists()))?;
+    for directory in [dump, requests, copy_of_log()?] {
+        node.ask("FLUSHALL")?;
+        let restore = ["restore", &address, name(directory.path()), "--skip-producers"];
+        refused(&restore[..3], "Add --skip-producers");
+        assert_eq!(node.ask("DBSIZE")?, Value::Int(0));
+        done(&restore)?;
+        assert_eq!(node.ask("XLEN stream")?, Value::Int(2));
+    }
+    node.ask("FLUSHALL")?;
+    done(&["restore", &address, name(harmless.path())]).map(drop)
+}
+
+#[test]
+#[ignore = "needs Redis 8.8"]
 fn a_backup_that_cannot_be_restored_fails_and_keeps_its_files() -> io::Result<()> {
     let (mut cluster, directory) = (formed(&redis_8(), 1, &[])?, TempDir::new()?);
     cluster.nodes[0].ask("ARSET numbers 0 one")?;

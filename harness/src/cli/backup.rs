@@ -34,6 +34,10 @@ pub(super) struct Restore {
     /// Restore such keys if no other file has them. A key that a client has deleted after its move comes back.
     #[arg(long, conflicts_with = "skip_misplaced")]
     take_misplaced: bool,
+    /// Restore streams without their idempotent producers. An XADD with IDMP that a client repeats after the
+    /// restore then adds its entry again.
+    #[arg(long)]
+    skip_producers: bool,
     /// Restore only these slots, such as those of a lost shard: 0-5460. The other slots go on serving.
     #[arg(long, value_name = "RANGES", value_parser = slot_ranges)]
     ranges: Option<SlotList>,
@@ -58,6 +62,7 @@ impl Restore {
         let mut options = RestoreOptions::default();
         options.skip_misplaced = self.skip_misplaced;
         options.take_misplaced = self.take_misplaced;
+        options.skip_producers = self.skip_producers;
         options.slots = self.ranges.clone().map(|list| list.0);
         options.keep_existing = self.keep_existing;
         options.appendonly = self.appendonly.as_ref().map(|word| word == "yes");

@@ -16,6 +16,9 @@ use super::{RestoreOptions, folders, load, memory, misplaced, plain};
 use crate::admin::manager::{Console, bytes, counted, failed, ranges_text, set_of};
 use crate::admin::readiness::key_name;
 
+const PRODUCERS: &str = "it has streams with idempotent producers, which a restore can't keep. An XADD with IDMP \
+    that a client repeats would add its entry again. Add --skip-producers to accept that, or let Redis load the file";
+
 /// A backup whose files are whole.
 pub(super) struct Contents<'d> {
     directory: &'d Path,
@@ -73,7 +76,7 @@ pub(super) fn omissions(shard: &Shard, summary: &Summary) -> Vec<String> {
     let idempotent = (
         summary.idempotent_streams,
         "stream",
-        "with idempotent producers. A restore leaves the producers out",
+        "with idempotent producers. A restore leaves the producers out, and needs --skip-producers for that",
     );
     let further = (summary.further_bytes, "byte", "after its end. A restore ignores that, as a server does");
     let found = [misplaced, idempotent, further].into_iter().filter(|(count, ..)| *count > 0);
@@ -147,6 +150,11 @@ impl<'d> Contents<'d> {
             own.iter().filter(|slot| !used.insert(*slot)).for_each(|slot| _ = shared.insert(slot));
             has_its_keys(shard, &summary, options.skip_misplaced || options.take_misplaced || is_plain)
                 .map_err(|why| at(&directory.join(&shard.file), why))?;
+            let has_producers =
+                summary.idempotent_streams > 0 || shard.loaded.as_ref().is_some_and(|it| it.had_producers);
+            if has_producers && !options.skip_producers {
+                return Err(at(&directory.join(&shard.file), PRODUCERS));
+            }
             warnings.extend(omissions(shard, &summary));
             holders.extend((summary.misplaced > 0 && !options.skip_misplaced).then_some(position));
             for text in summary.libraries {

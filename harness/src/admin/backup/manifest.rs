@@ -59,6 +59,8 @@ pub(super) struct Loaded {
     /// A temporary file without a name. Its order of keys differs in each run.
     pub(super) dump: File,
     pub(super) source_bytes: u64,
+    /// Whether the loader has left out the idempotent producers of a stream.
+    pub(super) had_producers: bool,
 }
 
 impl Shard {

@@ -32,6 +32,8 @@ pub struct RestoreOptions {
     pub skip_misplaced: bool,
     /// Whether such keys are restored if no other file has them. Clients may have deleted them.
     pub take_misplaced: bool,
+    /// Whether streams are restored without the messages that they remember of idempotent producers.
+    pub skip_producers: bool,
     /// The slots to restore, such as those of a lost shard. Other slots may have keys and clients.
     pub slots: Option<Vec<u16>>,
     /// Whether the restored slots may have keys and clients too. Their keys stay as they are, and a key
