@@ -281,6 +281,26 @@ fn the_slots_of_a_forgotten_master_that_is_down_need_consent() -> io::Result<()>
     done(&fix).map(drop)
 }
 
+/// The other masters have no keys, so no gap shows that a shard is missing.
+#[test]
+#[ignore = "slow"]
+fn empty_slots_are_assigned_only_with_consent() -> io::Result<()> {
+    for is_planned in [false, true] {
+        let mut cluster = Cluster::start(3, &slotproof(), &[], false)?;
+        cluster.form(3)?;
+        let (forget, entry) =
+            (format!("CLUSTER FORGET {}", cluster.nodes[0].id()?), cluster.nodes[1].address());
+        cluster.nodes[0].kill();
+        cluster.nodes[1..].iter().try_for_each(|node| node.ask(&forget).map(drop))?;
+        let command = if is_planned { ["plan", &entry, "fix"] } else { ["cluster", "fix", &entry] };
+        let fix = |options: &[&str]| run(&tool().to_string_lossy(), &[&command, options].concat(), "", LIMIT);
+        let out = fix(&["--yes"])?;
+        assert!(!out.status.success() && out.stderr.contains("add --accept-empty-slots"), "{}", out.text());
+        fix(&["--yes", "--accept-empty-slots"])?.success()?;
+    }
+    Ok(())
+}
+
 #[test]
 #[ignore = "slow"]
 fn a_check_that_is_refused_denies_success() -> io::Result<()> {

@@ -63,7 +63,7 @@ pub(super) struct Fixing {
     #[arg(long, alias = "cluster-search-multiple-owners")]
     search_multiple_owners: bool,
     /// Also repair slots while masters do not answer. Their slots are given to other masters,
-    /// and their keys are lost.
+    /// and their keys are lost. Keep such masters down: one that starts again can bring old data back.
     #[arg(long, alias = "cluster-fix-with-unreachable-masters")]
     fix_with_unreachable_masters: bool,
     /// If the owner of a slot and another node hold different values of a key, keep the other
@@ -81,6 +81,9 @@ pub(super) struct Fixing {
     /// Bring misplaced keys to the owners of their slots. A key that a client has deleted there comes back.
     #[arg(long)]
     accept_misplaced: bool,
+    /// Assign slots that have no owner and no keys. A forgotten master that is down then loses its keys of them.
+    #[arg(long)]
+    accept_empty_slots: bool,
     /// Let in nodes that stay out because their files are old. The writes that these files lack are lost.
     #[arg(long)]
     accept_old_files: bool,
@@ -104,6 +107,7 @@ impl Fixing {
         options.discard_last_copy = self.discarding.discard_last_copy;
         options.restore_kept = self.restore_kept;
         options.accept_misplaced = self.accept_misplaced;
+        options.accept_empty_slots = self.accept_empty_slots;
         options.accept_old_files = self.accept_old_files;
         options.accept_evictions = self.accept_evictions;
         options.new_addresses.clone_from(&self.node);

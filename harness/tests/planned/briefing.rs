@@ -131,7 +131,7 @@ fn each_command_is_brief_and_its_advice_works(program: &Program) -> io::Result<(
     cluster.nodes[0].ask("ACL DELUSER app")?;
 
     cluster.nodes[2].ask("CLUSTER DELSLOTS 16383")?;
-    let repaired = made(format!("fix {a} --yes"))?;
+    let repaired = made(format!("fix {a} --yes --accept-empty-slots"))?;
     assert!(!repaired.stdout.contains("\nM: "), "{}", repaired.text());
     brief(&made(format!("rebalance {a} --threshold 0.01"))?, "Remaining risk");
     brief(&made(format!("replace {c} {new} --yes"))?, ">>> Waiting until");

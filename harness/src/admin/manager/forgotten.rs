@@ -18,6 +18,20 @@ const WINDOW: Duration = Duration::from_secs(4);
 pub(crate) const UNSEEN: &str = "If the cluster has forgotten a master of these slots (CLUSTER FORGET), its keys will be \
     lost. To keep them, start that master, wait a minute, and run fix with its address.";
 
+/// Why such slots are not assigned without consent.
+pub(crate) const CONSENT: &str = "no slot was assigned, because a forgotten master that is down may have keys of them. \
+    If no master was forgotten, add --accept-empty-slots";
+
+/// Whether some of these slots, which have no owner and no keys, show no trace of a node that is still known.
+/// Nothing tells them from those of a forgotten master that is down.
+pub(crate) fn needs_consent(survey: &Survey, keyless: &SlotSet) -> bool {
+    let has_trace = |slot: u16, it: &Member| {
+        it.owner_of(slot).is_some() || it.migrating.contains_key(&slot) || it.importing.contains_key(&slot)
+    };
+    survey.advice_without_slots().is_none()
+        && keyless.iter().any(|slot| !survey.members.iter().any(|it| has_trace(slot.into(), it)))
+}
+
 /// Fails if a forgotten master may have the only copy of these slots, which have no owner and no keys. It
 /// deletes their keys when it hears of a new owner.
 pub(crate) fn none_is_left_out(survey: &mut Survey, keyless: &SlotSet) -> io::Result<()> {

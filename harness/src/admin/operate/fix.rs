@@ -72,12 +72,14 @@ pub struct FixOptions {
     /// Whether a node that has moved or lost its `nodes.conf` copies a master that may lack its writes.
     pub discard_last_copy: bool,
     /// Whether an interrupted move is finished or taken back although a master evicts keys for it.
-    /// [`MoveOptions::yes`] accepts neither this loss nor the next two.
+    /// [`MoveOptions::yes`] accepts neither this loss nor the next three.
     pub accept_evictions: bool,
     /// Whether nodes with old files are let in. The writes that these files lack are lost.
     pub accept_old_files: bool,
     /// Whether misplaced keys go to the owners of their slots, also those that clients have deleted there.
     pub accept_misplaced: bool,
+    /// Whether slots without an owner and without keys are assigned. A forgotten master then loses their keys.
+    pub accept_empty_slots: bool,
 }
 
 /// Repairs the cluster as far as possible.

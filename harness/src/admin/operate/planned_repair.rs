@@ -33,7 +33,8 @@ pub fn carry_out(
 }
 
 /// Like [`carry_out`], with the [addresses of all further nodes](FixOptions::other_nodes), and with consent
-/// to [old files](FixOptions::accept_old_files) or [misplaced keys](FixOptions::accept_misplaced).
+/// to [old files](FixOptions::accept_old_files), [misplaced keys](FixOptions::accept_misplaced) or
+/// [empty slots](FixOptions::accept_empty_slots).
 ///
 /// # Errors
 /// As [`carry_out`].
@@ -53,8 +54,7 @@ pub fn carry_out_with(
         correct_addresses(console, run, &mut survey, options)?;
         run.require(Goal::InOrder);
         let mut doubts = Vec::new();
-        let permit = Permit { yes, has_option: options.accept_misplaced };
-        let ended = repair(console, &healing.entry, access, limits, permit, &mut doubts);
+        let ended = repair(console, &healing.entry, access, limits, (options, yes), &mut doubts);
         with_doubts(ended, &doubts)?;
         healing.finish(console, run)
     })
@@ -65,9 +65,10 @@ fn repair(
     entry: &str,
     access: &Access,
     limits: &Limits,
-    permit: Permit,
+    (options, yes): (&FixOptions, bool),
     doubts: &mut Vec<String>,
 ) -> io::Result<()> {
+    let permit = Permit { yes, has_option: options.accept_misplaced };
     let (mut yes, mut has_read_journals) = (permit.yes, false);
     for _ in 0..MAX_ROUNDS {
         let (mut survey, repair) = examine(entry, access, limits, Sight::MayOpenSlots)?;
@@ -89,6 +90,9 @@ fn repair(
             return Err(io::Error::other(
                 "not everything can be repaired like this: slotproof cluster fix does what it can",
             ));
+        }
+        if yes && !options.accept_empty_slots && repair.treatments.iter().any(|it| it.may_orphan) {
+            return Err(io::Error::other(manager::forgotten::CONSENT));
         }
         let question = "Send these commands? (type 'yes' to accept): ";
         if repair.treatments.iter().all(|it| !it.needs_consent) {

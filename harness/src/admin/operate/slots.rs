@@ -140,12 +140,17 @@ impl<'a> SlotRepairs<'a> {
         let keys = holders(survey, hidden, &health.uncovered.iter().map(u16::from).collect::<Vec<_>>())?;
         let mut groups: [Vec<u16>; 3] = Default::default();
         keys.iter().for_each(|(slot, held)| groups[held.len().min(2)].push(*slot));
-        masterless::not_at_replicas(survey, &set_of(groups[0].iter().copied()))?;
-        if !groups[0].is_empty() && !gives_up_masters {
-            forgotten::none_is_left_out(survey, &set_of(groups[0].iter().copied()))?;
+        let keyless = set_of(groups[0].iter().copied());
+        masterless::not_at_replicas(survey, &keyless)?;
+        if !keyless.is_empty() && !gives_up_masters {
+            forgotten::none_is_left_out(survey, &keyless)?;
         }
         let risk = survey.advice_without_slots().map_or(forgotten::UNSEEN.into(), |advice| advice + ".");
         console.warn(format_args!("{risk}"));
+        let has_consent = gives_up_masters || self.options.accept_empty_slots;
+        if self.how.yes && !has_consent && forgotten::needs_consent(survey, &keyless) {
+            return Err(failed(forgotten::CONSENT));
+        }
         let mut operator = self.look(survey, health, keys)?;
         let mut sizes: BTreeMap<NodeId, usize> = survey.masters().map(|m| (m.id, m.slots.len())).collect();
         let mut declined = false;

@@ -55,8 +55,8 @@ pub(super) fn repair(tool: &Path, cluster: &Cluster) -> io::Result<usize> {
 /// afterwards, and clients change one of the copies. The copy that clients get stays. The histories
 /// show if the other one had the last value.
 pub(super) fn fix(tool: &Path, entry: &str) -> io::Result<()> {
-    let words = ["cluster", "fix", entry, "--yes", "--replace", "--accept-misplaced", "--accept-old-files"];
-    finished(tool, &words.map(String::from))
+    let options = ["--yes", "--replace", "--accept-misplaced", "--accept-old-files", "--accept-empty-slots"];
+    finished(tool, &Vec::from_iter(["cluster", "fix", entry].into_iter().chain(options).map(String::from)))
 }
 
 /// Returns the positions of the masters with slots, each with the positions of its running

@@ -57,6 +57,9 @@ pub struct Treatment {
     /// Whether these keys belong to no open import, so that they move only with consent.
     #[serde(skip)]
     pub(crate) needs_consent: bool,
+    /// Whether a forgotten master may have keys of the slots, so that they are assigned only with consent.
+    #[serde(skip)]
+    pub(crate) may_orphan: bool,
     #[serde(skip)]
     pub(crate) steps: Vec<Step>,
     #[serde(skip)]
@@ -274,6 +277,9 @@ pub(crate) fn examine(
             commands: in_subshell(lines(&snapshot, access, &routes, &steps, &slots)),
             may_revive: trouble.has_misplaced_keys(),
             needs_consent: trouble.has_misplaced_keys() && trouble.importing.is_empty(),
+            may_orphan: trouble.owners.is_empty()
+                && trouble.holders.is_empty()
+                && manager::forgotten::needs_consent(&survey, &slots),
             states,
             evidence,
             conditions,
