@@ -10,7 +10,7 @@ use slotproof_model::key_slot;
 use tempfile::TempDir;
 
 use super::{dump, entry, formed, name, saved, send};
-use crate::support::{done, key_of, refused, says, slotproof};
+use crate::support::{done, key_of, operate, refused, says, slotproof};
 
 /// Returns the dump of those of 400 keys that are in the first or in the second half of the slots.
 fn half(is_first: bool) -> Vec<u8> {
@@ -57,6 +57,26 @@ fn the_dumps_of_a_cluster_and_of_a_single_server_are_restored() -> io::Result<()
     says(&done(&["restore", &entry(&cluster), name(&single)])?, &["verified 3 keys at 3 masters"]);
     assert!(send(&cluster, "GET a, GET b, GET c")?.iter().all(|it| it.text().as_deref() == Some("value")));
     Ok(())
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_slot_that_two_dumps_of_a_cluster_share_denies_success() -> io::Result<()> {
+    let (cluster, directory) = (formed(&slotproof(), 1, &[])?, TempDir::new()?);
+    let restore = ["restore", &entry(&cluster), name(directory.path())];
+    let put = |file: &str, bytes: Vec<u8>| fs::write(directory.path().join(file), bytes);
+    put("first.rdb", half(true))?;
+    put("second.rdb", half(false))?;
+    put("target.rdb", dump(&[("{user:0}moved", None)]))?;
+    let out = operate(&restore, "")?;
+    assert_eq!(out.status.code(), Some(3), "{}", out.text());
+    assert!(out.text().contains("Several files have keys of 1 slot"), "{}", out.text());
+
+    // Separate servers share most slots.
+    cluster.nodes[0].ask("FLUSHALL")?;
+    let keys = Vec::from_iter((0..400).map(|n| format!("{{user:{n}}}other")));
+    put("target.rdb", dump(&Vec::from_iter(keys.iter().map(|key| (key.as_str(), None)))))?;
+    done(&restore).map(drop)
 }
 
 #[test]

@@ -169,7 +169,9 @@ impl<'d> Contents<'d> {
         }
         if let Some(slot) = shared.iter().next() {
             plain::require_distinct_keys(console, directory, &shards, &shared, &owners.open)?;
-            warnings.push(format!(
+            // The files of separate servers share most of their slots. Those of one cluster share none.
+            let list = if shared.len() * 2 > used.len() { &mut warnings } else { &mut doubts };
+            list.push(format!(
                 "Several files have keys of {}, such as {slot}. If slots have moved during the backup, it may lack \
                  keys or have old ones",
                 counted(shared.len(), "slot")
