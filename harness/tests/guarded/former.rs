@@ -57,7 +57,8 @@ fn no_further_slot_moves_while_a_former_target_can_take_its_shard_back() -> io::
     for (program, has_gap) in [(Program::Redis, true), (redis_8(), true), (valkey(), false)] {
         let mut stage = Stage::with(&program, TARGET, &OPTIONS)?;
         let error = move_and_replace(&mut stage, has_gap).expect_err("a stop").to_string();
-        let (_, removal) = error.split_once("Keep that node down, and run slotproof cluster ").expect(&error);
+        let (_, removal) =
+            error.split_once("Delete the nodes.conf of that node, and run slotproof cluster ").expect(&error);
         let [from, to] = [SOURCE, REPLICA].map(|n| stage.0.nodes[n].address());
         let former = stage.0.nodes[TARGET].address();
         let warning = format!("{former} was replaced while it took a slot");
@@ -93,6 +94,6 @@ fn a_later_operator_waits_for_a_former_target() -> io::Result<()> {
     let mut later = Operator::connect(&source.address(), &Access::default())?;
     let to = stage.0.nodes[REPLICA].id()?.parse().expect("an id");
     let error = later.bring(&[0], None, to, &mut |_, _| ControlFlow::Continue(())).expect_err("a stop");
-    assert!(error.to_string().contains("Keep that node down"), "{error}");
+    assert!(error.to_string().contains("Delete the nodes.conf of that node"), "{error}");
     stage.has_all_keys(SOURCE)
 }

@@ -98,7 +98,7 @@ pub(super) fn remove(
     }
     for absent in &survey.absent {
         let effect = match absent.id == id {
-            true => "was not reset. It comes back to the cluster if it is started with its nodes.conf".into(),
+            true => "was not reset. Delete its nodes.conf: with that file it comes back to the cluster, and can bring old data back".into(),
             false => format!("cannot forget {address}. If it starts again, run this command again"),
         };
         console.warn(format_args!("{} does not answer, so it {effect}.", absent.address));

@@ -43,7 +43,7 @@ impl Claim {
     pub(crate) fn warning(target: NodeId, address: &str, entry: &str) -> String {
         format!(
             "{address} was replaced while it took a slot. If it starts again, it can take its shard back with \
-             old data. Unless it is a replica by now, keep it down, and run slotproof cluster del-node {entry} {target}"
+             old data. Unless it is a replica by now, delete its nodes.conf, and run slotproof cluster del-node {entry} {target}"
         )
     }
 }

@@ -130,13 +130,15 @@ impl Operator {
             );
             let removal = format!("slotproof cluster del-node {} {former}", target.address());
             if gives_up {
-                self.guard.warn(format!("{risk}. Do not start it before {removal}"));
+                self.guard.warn(format!("{risk}. Delete its nodes.conf, and run {removal}"));
                 break;
             }
             if begun.elapsed() >= limit {
                 let advice = match target.view()?.saved.importing.contains_key(&Slot::new(it.slot)) {
-                    true => "the slot stays open, and clients find all its keys. Start that node now, or",
-                    false => "no further slot moves. Keep that node down, and",
+                    true => {
+                        "the slot stays open, and clients find all its keys. Start that node now. Or delete its nodes.conf, and"
+                    }
+                    false => "no further slot moves. Delete the nodes.conf of that node, and",
                 };
                 return Err(io::Error::other(format!("{risk}. So {advice} run {removal}")));
             }
