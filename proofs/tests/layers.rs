@@ -80,7 +80,7 @@ const LAYERS: &[Layers] = &[
         package: "node",
         folder: "engine",
         order: "databases held_parts < clients outbox session tracking call command < names needs < evict < reclaim sweep < limits < long_values propagate moves \
-                < slot_loads slowlog standstill < commit gate < monitor < pubsub < access blocked dispatch transaction imports < repeat < shutdown < scripts",
+                < slot_loads slowlog standstill < commit gate < monitor < pubsub < access blocked dispatch transaction imports waits < repeat < shutdown < scripts",
         // A session holds what its client waits for, and its open transaction.
         exceptions: &["engine/session.rs -> blocked", "engine/session.rs -> transaction"],
     },

@@ -280,11 +280,6 @@ impl Keyspace {
         when <= now && self.overdue == Overdue::Dropped
     }
 
-    /// Returns whether a key counts as missing because it has expired.
-    fn is_expired(&self, record: &Record, now: i64) -> bool {
-        record.is_due(now) && self.overdue != Overdue::Kept
-    }
-
     /// Returns the memory that a key takes with its value, in bytes. That includes its share of the
     /// tables of its slot.
     pub fn size(&self, key: &[u8], now: i64) -> Option<usize> {
@@ -758,20 +753,6 @@ impl Keyspace {
     fn locate(&self, key: &[u8]) -> (Slot, u64) {
         let hashed = HashedKey::with(&self.hasher, key);
         (hashed.slot(), hashed.hash)
-    }
-
-    /// Deletes an expired key.
-    fn expire(&mut self, slot: Slot, hash: u64, at: u32) {
-        let record = self.remove_at(slot, hash, at);
-        self.expired += 1;
-        self.note_stale(record.key(), Cause::Expiry);
-        self.events.note(EventKind::Expired, "expired", record.key());
-        if let Some(keys) = &mut self.dropped {
-            keys.push(record.key().into());
-        }
-        if let Some(value) = record.into_long_value() {
-            self.garbage.throw(value, self.lazy.expired);
-        }
     }
 
     fn remove_at(&mut self, slot: Slot, hash: u64, at: u32) -> Record {

@@ -4,13 +4,16 @@ use std::borrow::Cow;
 use std::time::{Duration, Instant};
 
 use slotproof_model::migration::JobInput;
-use slotproof_model::pace::CRON_MS;
 use slotproof_model::shard::commit::Impact;
 use slotproof_model::{RequestKind, Route, RouteTable, SLOTS, Slot, key_slot};
 
 use super::access::Origin;
 use super::gate::STUCK;
 use super::transaction::enqueue;
+use super::waits::{
+    FOR_JOB, migrated_slot, postpone, waits_for_epochs, waits_for_job, waits_for_migrate, waits_for_stream,
+    writes_now,
+};
 use super::{
     Blocked, Call, Command, Data, Flag, Place, ReplyMode, Server, Session, Waiting, monitor, slowlog,
 };
@@ -146,54 +149,6 @@ pub(super) fn finish_reply(session: &mut Session, reply: &mut Reply, mark: usize
     session.outbox.note_reply(reply, if may_be_held { mark } else { reply.mark() });
 }
 
-/// Whether a command waits for the end of CLIENT PAUSE.
-fn postpone(server: &mut Server<'_>, client: Place, command: &'static Command) -> bool {
-    let Some(pause) = server.paused() else { return false };
-    let holds_reads = server.control.replication.holds_reads;
-    let session = &mut server.control.clients[client];
-    let waits = !session.repeats
-        && session.replica.is_none()
-        && (pause.all || writes_now(session, command) || holds_reads && reads_now(session, command));
-    if waits {
-        session.blocked = Some(Blocked { why: Waiting::Pause, until_ms: Some(pause.until_ms) });
-    }
-    waits
-}
-
-/// Whether a request at a linearizable master waits for the end of a pause, because it needs a mark or a
-/// deletion in the stream. A write also waits while the earlier ones are confirmed for a planned failover.
-fn waits_for_stream(server: &mut Server<'_>, client: Place, command: &Command, args: Args<'_>) -> bool {
-    let session = &server.control.clients[client];
-    let waits = !session.is_peer()
-        && server.control.scripts.run.is_none()
-        && (server.data.now_ms < server.control.views.drains_until_ms && writes_now(session, command)
-            || runs_any(session, command, args, |command, args| {
-                server.control.replication.awaits_successor() || server.meets_undeleted_key(command, args)
-            }));
-    if waits {
-        let until_ms = Some(server.data.now_ms.saturating_add_unsigned(CRON_MS));
-        server.control.clients[client].blocked = Some(Blocked { why: Waiting::Pause, until_ms });
-    }
-    waits
-}
-
-/// Whether a command may write or propagate something. One that is only queued changes nothing yet.
-fn writes_now(session: &Session, command: &Command) -> bool {
-    let queued = session.multi.as_ref().is_some_and(|m| m.may_propagate && command.has(Flag::IsExec));
-    let writes = command.has(Flag::Write) || command.has(Flag::MayPropagate) || queued;
-    writes && (session.multi.is_none() || command.has(Flag::RunsInMulti))
-}
-
-/// Whether a command shows keys or their values. One that is only queued shows nothing yet.
-fn reads_now(session: &Session, command: &Command) -> bool {
-    match &session.multi {
-        Some(multi) => {
-            command.has(Flag::IsExec) && multi.queue.iter().any(|(command, _)| command.reads_keys())
-        }
-        None => command.reads_keys(),
-    }
-}
-
 /// The answer to MIGRATE while writes are held after a stall. Its source is silent on the bus while it
 /// waits, so it would be replaced, and its successor would keep old copies of the keys.
 const IMPORT_AFTER_STALL: &str =
@@ -232,90 +187,6 @@ fn step_of_move(server: &mut Server<'_>, client: Place, command: &Command, args:
             None => RequestStep::Runs,
         }
     }
-}
-
-/// Returns the slot of a MIGRATE that this request runs: its own, or one of its transaction.
-fn migrated_slot(session: &Session, command: &Command, args: Args<'_>) -> Option<Slot> {
-    let slot_of = |command: &Command, args: Args<'_>| match command.has(Flag::IsMigrate) {
-        true => command.keys(args).next().map(key_slot),
-        false => None,
-    };
-    match &session.multi {
-        Some(multi) if command.has(Flag::IsExec) => {
-            multi.queue.iter().find_map(|(command, args)| slot_of(command, args.args()))
-        }
-        Some(_) => None,
-        None => slot_of(command, args),
-    }
-}
-
-/// Whether a write waits for a MIGRATE of its slot, which itself waits for a replica.
-fn waits_for_migrate(server: &mut Server<'_>, client: Place, command: &Command, args: Args<'_>) -> bool {
-    let session = &server.control.clients[client];
-    let is_client = !session.repeats && session.replica.is_none();
-    is_client
-        && migrated_slot(session, command, args).is_none()
-        && writes_now(session, command)
-        && server.postpones_write(client, |server, slot| {
-            runs_any(&server.control.clients[client], command, args, |command, args| {
-                uses_any_slot(command, args) || command.keys(args).next().map(key_slot) == Some(slot)
-            })
-        })
-}
-
-/// Whether a command may use keys that it does not name.
-fn uses_any_slot(command: &Command, args: Args<'_>) -> bool {
-    command.is_flush() || command.has(Flag::IsScript) && command.keys(args).next().is_none()
-}
-
-/// Whether a request runs a command that passes a test: its own, or one of its transaction.
-fn runs_any(
-    session: &Session,
-    command: &Command,
-    args: Args<'_>,
-    test: impl Fn(&Command, Args<'_>) -> bool,
-) -> bool {
-    match &session.multi {
-        Some(multi) if command.has(Flag::IsExec) => {
-            multi.queue.iter().any(|(command, args)| test(command, args.args()))
-        }
-        Some(_) => false,
-        None => test(command, args),
-    }
-}
-
-/// Whether a subcommand of CLUSTER waits for other nodes. In a transaction it waits before it is queued.
-fn waits_for_epochs(server: &mut Server<'_>, client: Place, args: Args<'_>) -> bool {
-    let waits =
-        server.with_cluster(|cluster, server| cluster.awaits_epochs(server, client, args)) == Some(true);
-    if waits {
-        // A PONG wakes the client. Nothing does if a master falls silent, so it looks again by itself.
-        let until_ms = Some(server.data.now_ms.saturating_add_unsigned(CRON_MS));
-        server.control.clients[client].blocked = Some(Blocked { why: Waiting::Pause, until_ms });
-    }
-    waits
-}
-
-/// The wait of a client for a job. It tries its request again whenever it is woken.
-const FOR_JOB: Blocked = Blocked { why: Waiting::Pause, until_ms: None };
-
-/// Whether a command waits because a job or a standstill pauses all writes, or because it may use a
-/// held slot that it does not name.
-#[inline]
-fn waits_for_job(server: &mut Server<'_>, client: Place, command: &Command, args: Args<'_>) -> bool {
-    let is_paused = server.is_paused_for_job() || server.control.standstill.holds_writes;
-    let holds = server.data.dbs[0].has_held_slots();
-    if !is_paused && !holds {
-        return false;
-    }
-    let session = &mut server.control.clients[client];
-    let may_use_held = runs_any(session, command, args, uses_any_slot);
-    let is_client = !session.repeats && session.replica.is_none();
-    let waits = is_client && (holds && may_use_held || is_paused && writes_now(session, command));
-    if waits {
-        session.blocked = Some(FOR_JOB);
-    }
-    waits
 }
 
 /// Runs a command that has passed all checks.

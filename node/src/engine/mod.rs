@@ -36,6 +36,7 @@ mod standstill;
 mod sweep;
 mod tracking;
 mod transaction;
+mod waits;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
