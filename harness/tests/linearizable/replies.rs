@@ -144,3 +144,20 @@ fn a_member_without_its_stream_redirects_reads_and_invalidates_caches() -> io::R
     assert_eq!(pipeline(&mut reader, &[&["GET", &key], &["DBSIZE"]])?, ["MOVED", "MASTERDOWN"]);
     Ok(())
 }
+
+#[test]
+#[ignore = "slow"]
+fn a_member_that_is_cut_off_shows_no_data_once_its_master_has_gone_on() -> io::Result<()> {
+    let (rig, key) = (start_patient()?, key());
+    rig.node(0).ask(&format!("SET {key} old"))?;
+    let [mut reader, mut listener] = caching(&rig, 3, &key)?;
+    let requests: [&[&str]; 3] = [&["GET", &key], &["DBSIZE"], &["EXISTS", &key]];
+    assert_eq!(pipeline(&mut reader, &requests)?, ["old", "1", "1"]);
+    rig.network.isolate(&[3]);
+    insist(&rig, &["SET", &key, "new"])?;
+    assert_eq!(pipeline(&mut reader, &requests)?, ["MOVED", "MASTERDOWN", "MOVED"]);
+    assert!(invalidates_all(&mut listener)?);
+    assert_eq!(rig.node(3).info("cluster_view_is_member")?, "1", "it has not heard that it was dropped");
+    rig.network.heal(false);
+    wait_for("it serves again", || Ok(pipeline(&mut reader, &requests)? == ["new", "1", "1"]))
+}

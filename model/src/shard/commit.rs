@@ -2,6 +2,7 @@
 //! [`CommitPoint`], which meets it sooner or later. [`Progress`] is what a master knows of one replica.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 
 use super::durability::Log;
 use crate::pace::{CRON_MS, Millis};
@@ -89,6 +90,69 @@ impl HoldClock {
             self.recent.pop_front();
         }
         self.overdue
+    }
+}
+
+/// What a member of a linearizable shard does with a read, while it is a replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reading {
+    /// It has each acknowledged write.
+    Runs,
+    /// It asks its master.
+    Waits,
+    /// The master has not answered in time.
+    Refused,
+}
+
+/// The time in which a replica knows that it is still a member, by its own clock in milliseconds.
+///
+/// A master drops a silent member without telling it. So a replica with readers sends its time to the master,
+/// which [grants](crate::views::Gate::may_grant_lease) a lease from that time on. The lease
+/// [ends](crate::views::Watch::lease_ms) before the master can go on alone, however late it arrives.
+#[derive(Clone, Debug, Default)]
+pub struct ReadLease {
+    granted: Range<i64>,
+    asked_ms: i64,
+    is_unsent: bool,
+    /// When it first asked after the last grant that came in time.
+    unanswered_since_ms: Option<i64>,
+}
+
+impl ReadLease {
+    /// Returns what happens to a read now.
+    #[inline]
+    pub fn reading(&self, now_ms: i64) -> Reading {
+        match self.unanswered_since_ms {
+            _ if self.granted.contains(&now_ms) => Reading::Runs,
+            Some(since) if now_ms.abs_diff(since) >= LONGEST_HOLD_MS => Reading::Refused,
+            _ => Reading::Waits,
+        }
+    }
+
+    /// Returns whether the master has to be asked now. A replica without readers costs it nothing.
+    #[inline]
+    pub fn asks(&mut self, now_ms: i64, has_readers: bool) -> bool {
+        let is_wanted = has_readers || self.unanswered_since_ms.is_some();
+        let asks = is_wanted && now_ms.abs_diff(self.asked_ms) >= CRON_MS / 2;
+        if asks {
+            (self.asked_ms, self.is_unsent) = (now_ms, true);
+            self.unanswered_since_ms.get_or_insert(now_ms);
+        }
+        asks
+    }
+
+    /// Returns the time that the next acknowledgement has to carry.
+    pub fn take_request(&mut self) -> Option<i64> {
+        core::mem::take(&mut self.is_unsent).then_some(self.asked_ms)
+    }
+
+    /// Takes a lease that the stream has brought. Returns false if it is over already.
+    pub fn take_grant(&mut self, now_ms: i64, granted: Range<i64>) -> bool {
+        let is_in_time = granted.contains(&now_ms);
+        if is_in_time {
+            (self.granted, self.unanswered_since_ms) = (granted, None);
+        }
+        is_in_time
     }
 }
 
@@ -186,5 +250,17 @@ mod tests {
         let overdue = Vec::from_iter((1..=14).map(|cron| clock.look(cron * CRON_MS, cron)));
         assert_eq!(overdue[10..], [0, 1, 2, 3]);
         assert_eq!(clock.look(60_000, 14), 5);
+    }
+
+    #[test]
+    fn a_lease_counts_from_its_request_and_a_late_one_for_nothing() {
+        let mut lease = ReadLease::default();
+        assert!(!lease.asks(1000, false) && lease.asks(1000, true) && !lease.asks(1010, true));
+        assert_eq!([lease.take_request(), lease.take_request()], [Some(1000), None]);
+        assert!(lease.take_grant(1400, 1000..1450));
+        let readings = [999, 1449, 1450, 9000].map(|now| lease.reading(now));
+        assert_eq!(readings, [Reading::Waits, Reading::Runs, Reading::Waits, Reading::Waits]);
+        assert!(lease.asks(9000, true) && !lease.take_grant(9450, 9000..9450) && lease.asks(9500, false));
+        assert_eq!([lease.reading(10_099), lease.reading(10_100)], [Reading::Waits, Reading::Refused]);
     }
 }

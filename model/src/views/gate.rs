@@ -181,15 +181,24 @@ impl Gate {
     /// its master or does not read its stream may have been dropped, or may have writes that a new master lacks.
     #[inline]
     pub fn hides_data(&self, reads_stream: bool) -> bool {
-        self.has_view()
-            && self.duty.is_replica
-            && !(self.duty.is_in_touch && reads_stream)
-            && !mistake!(self.duty, OutsiderShowsData)
+        self.needs_lease() && !(self.duty.is_in_touch && reads_stream)
+    }
+
+    /// Whether the node is a replica that shows data only with a [lease](crate::shard::commit::ReadLease).
+    #[inline]
+    pub fn needs_lease(&self) -> bool {
+        self.has_view() && self.duty.is_replica && !mistake!(self.duty, OutsiderShowsData)
     }
 
     /// Whether a node is a member beside this master.
     pub fn has_member(&self, node: NodeId) -> bool {
         self.duty.replicas.iter().any(|member| member.node == node)
+    }
+
+    /// Whether a replica gets the [lease](crate::shard::commit::ReadLease) that it has asked for before a mark
+    /// that has passed. It owes no earlier confirmation then, but a ballot may be about to drop it.
+    pub fn may_grant_lease(&self, node: NodeId) -> bool {
+        self.duty.may_confirm && self.has_member(node)
     }
 
     /// Returns the mark for all that has run until now. An earlier mark says nothing about it: the node may

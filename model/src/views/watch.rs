@@ -133,6 +133,12 @@ impl Watch {
         node_timeout_ms + 2 * patience_ms(0, node_timeout_ms)
     }
 
+    /// Returns the length of a [lease](crate::shard::commit::ReadLease). The rest of the time for which a master
+    /// waits for that member allows for the cron that invalidates its clients' caches, and for the clocks' rates.
+    pub fn lease_ms(node_timeout_ms: Millis) -> Millis {
+        longest_lag_ms(node_timeout_ms) * 3 / 4
+    }
+
     /// Whether the shell has to look again at each acknowledgement or message, and not only at its cron.
     pub fn is_urgent(core: &NodeState) -> bool {
         let adds = core
@@ -309,8 +315,7 @@ impl Watch {
 
     /// Whether a member needs a dump, or has left a mark unconfirmed for too long.
     fn is_late(&mut self, member: &Member, facts: &Facts<'_>) -> bool {
-        let (feed, patience) =
-            (facts.feeds.iter().rfind(|feed| feed.node == member.node), member_patience(facts));
+        let feed = facts.feeds.iter().rfind(|feed| feed.node == member.node);
         self.attempts.entry(member.node).and_modify(|(_, _, last)| *last = facts.now);
         let latest = Awaited(facts.gate.awaited_offset(), facts.now);
         let awaited = self.members.entry(member.node).or_insert(latest);
@@ -321,7 +326,8 @@ impl Watch {
         {
             *awaited = latest;
         }
-        feed.is_some_and(|feed| !feed.is_online) || facts.now - awaited.1 > patience.min(LONGEST_LAG_MS)
+        feed.is_some_and(|feed| !feed.is_online)
+            || facts.now - awaited.1 > longest_lag_ms(facts.node_timeout_ms)
     }
 
     /// Returns the replicas that are ready to become members. One that I suspect would depose me, and one that
@@ -378,6 +384,11 @@ impl Watch {
 /// How long a master waits for a member.
 fn member_patience(facts: &Facts<'_>) -> Millis {
     patience_ms(0, facts.node_timeout_ms).min(facts.node_timeout_ms)
+}
+
+/// How long a member may leave a mark unconfirmed.
+fn longest_lag_ms(node_timeout_ms: Millis) -> Millis {
+    patience_ms(0, node_timeout_ms).min(node_timeout_ms).min(LONGEST_LAG_MS)
 }
 
 /// A promise stops the shard until the next view, so no node gives one for a ballot that it cannot win.

@@ -445,7 +445,10 @@ impl Server<'_> {
         let Some(blocked) = &self.control.clients[client].blocked else { return true };
         let over = blocked.until_ms.is_some_and(|until| until <= self.data.now_ms);
         let has_ended = match blocked.why {
-            Waiting::Pause => blocked.until_ms.is_none() || self.paused().is_none(),
+            // In a linearizable shard, other waits than that for a pause have a time limit too.
+            Waiting::Pause => {
+                blocked.until_ms.is_none() || self.control.commit.gate.has_view() || self.paused().is_none()
+            }
             Waiting::Imports => self.control.replication.imports_are_confirmed(),
             Waiting::Informed { offset } => self.is_known(offset),
             _ => return over && self.unblock(client, Unblocked::TimedOut),

@@ -4,15 +4,15 @@ use std::borrow::Cow;
 use std::time::{Duration, Instant};
 
 use slotproof_model::migration::JobInput;
-use slotproof_model::shard::commit::Impact;
+use slotproof_model::shard::commit::{Impact, Reading};
 use slotproof_model::{RequestKind, Route, RouteTable, SLOTS, Slot, key_slot};
 
 use super::access::Origin;
 use super::gate::STUCK;
 use super::transaction::enqueue;
 use super::waits::{
-    FOR_JOB, migrated_slot, postpone, waits_for_epochs, waits_for_job, waits_for_migrate, waits_for_stream,
-    writes_now,
+    FOR_JOB, migrated_slot, postpone, wait_briefly, waits_for_epochs, waits_for_job, waits_for_migrate,
+    waits_for_stream, writes_now,
 };
 use super::{
     Blocked, Call, Command, Data, Flag, Place, ReplyMode, Server, Session, Waiting, monitor, slowlog,
@@ -57,12 +57,19 @@ pub fn dispatch(server: &mut Server<'_>, client: Place, reply: &mut Reply, args:
                     turn_away(server, client, reply, command, STUCK);
                     break 'run;
                 }
-            } else if server.control.hides_data()
-                && !server.control.clients[client].repeats
-                && let Some(text) = server.control.refusal_of_hidden(client, command, args)
-            {
-                turn_away(server, client, reply, command, &text);
-                break 'run;
+            } else if server.control.reads_at_member(client, command) {
+                match server.reading(true) {
+                    Reading::Runs => {}
+                    Reading::Waits => {
+                        wait_briefly(server, client);
+                        return false;
+                    }
+                    Reading::Refused => {
+                        let text = server.control.refusal_of_hidden(client, command, args);
+                        turn_away(server, client, reply, command, &text);
+                        break 'run;
+                    }
+                }
             }
             if command.moves_slot() || command.has(Flag::IsExec) {
                 match step_of_move(server, client, command, args) {

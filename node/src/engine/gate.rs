@@ -1,17 +1,20 @@
 //! Drives the [gate](slotproof_model::views::Gate) of a linearizable shard: it writes the marks, gives up the
 //! output that does not pass, and refuses the requests that the node must not serve.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use slotproof_model::pace::CRON_MS;
-use slotproof_model::shard::commit::Impact;
-use slotproof_model::views::{Duty, Ticket};
-use slotproof_model::{Route, key_slot};
+use slotproof_model::shard::commit::{Impact, ReadLease, Reading};
+use slotproof_model::views::{Duty, Ticket, Watch};
+use slotproof_model::{NodeId, Route, key_slot};
 use tokio::sync::Notify;
 
+use super::moves::ping_text;
 use super::{Command, Control, Flag, Place, Server};
+use crate::config::key;
 use crate::data::Overdue;
-use crate::resp::Args;
+use crate::resp::{Args, OwnedArgs};
 
 /// The error of a write while replies get errors. Some clients repeat a whole pipeline after CLUSTERDOWN.
 pub(super) const STUCK: &str =
@@ -19,6 +22,8 @@ pub(super) const STUCK: &str =
 /// The error of a replica that shows no data. Cluster clients look for the master after it.
 pub(super) const HIDDEN: &str =
     "-MASTERDOWN This replica may lack acknowledged writes, or have lost ones. Ask the master of its shard";
+/// A PING of the stream that begins with this text grants a lease: to a node, from a time, until a time.
+const LEASE: &str = "slotproof-lease ";
 
 /// What the engine and the task of the views have for each other.
 #[derive(Debug, Default)]
@@ -39,6 +44,10 @@ pub(crate) struct ViewWork {
     pub(super) drains_until_ms: i64,
     /// Whether the node has told its clients to drop their caches, and still has a reason for that.
     has_emptied_caches: bool,
+    /// Until when this replica may show data.
+    pub(crate) lease: ReadLease,
+    /// The members that have asked this master for a lease, each with its mark and its time.
+    lease_requests: BTreeMap<NodeId, (u64, i64)>,
 }
 
 impl Control {
@@ -102,30 +111,33 @@ impl Control {
         self.waiting_clients().filter_map(|client| self.clients[client].outbox.awaited_mark()).min()
     }
 
-    /// Whether this replica of a linearizable shard shows no data.
+    /// Notes that a replica has asked for a lease at this time of its own clock.
+    pub(crate) fn note_lease_request(&mut self, node: NodeId, asked_ms: i64) {
+        if self.commit.gate.has_member(node) && !self.views.lease_requests.contains_key(&node) {
+            let mark = self.next_mark(false);
+            self.views.lease_requests.insert(node, (mark, asked_ms));
+        }
+    }
+
+    /// Whether a client's request would show the data of a replica of a linearizable shard.
     #[inline]
-    pub(super) fn hides_data(&self) -> bool {
-        self.commit.gate.has_view() && self.commit.gate.hides_data(self.reads_stream())
+    pub(super) fn reads_at_member(&self, client: Place, command: &Command) -> bool {
+        let shows_data = || match self.clients[client].multi.as_ref().filter(|_| command.has(Flag::IsExec)) {
+            Some(multi) => multi.queue.iter().any(|(command, _)| command.uses_data()),
+            None => command.uses_data(),
+        };
+        self.commit.gate.needs_lease() && !self.clients[client].repeats && shows_data()
     }
 
     /// Returns the error for a request that would show the data of a replica that hides it.
     #[cold]
-    pub(super) fn refusal_of_hidden(
-        &self,
-        client: Place,
-        command: &Command,
-        args: Args<'_>,
-    ) -> Option<String> {
+    pub(super) fn refusal_of_hidden(&self, client: Place, command: &Command, args: Args<'_>) -> String {
         let session = &self.clients[client];
-        let shows_data = match session.multi.as_ref().filter(|_| command.has(Flag::IsExec)) {
-            Some(multi) => multi.queue.iter().any(|(command, _)| command.uses_data()),
-            None => command.uses_data(),
-        };
         let redirection = self.routes.as_ref().zip(command.keys(args).next()).and_then(|(routes, key)| {
             let route = Route::Moved(key_slot(key), routes.owner(key_slot(key))?.id);
             routes.error_text(route, session.is_at_main_port(&self.config))
         });
-        shows_data.then(|| redirection.map_or(HIDDEN.into(), |text| format!("-{text}")))
+        redirection.map_or(HIDDEN.into(), |text| format!("-{text}"))
     }
 
     /// Has the core told when a new mark has passed.
@@ -157,26 +169,64 @@ impl Server<'_> {
         drains
     }
 
+    /// Returns what this node does with a read, as far as it is a replica. It renews its lease if it `has_readers`.
+    pub(super) fn reading(&mut self, has_readers: bool) -> Reading {
+        let (control, now) = (&mut *self.control, self.data.now_ms);
+        let hides_data = control.commit.gate.hides_data(control.reads_stream());
+        if hides_data || !control.commit.gate.needs_lease() {
+            control.views.lease = ReadLease::default();
+            return if hides_data { Reading::Refused } else { Reading::Runs };
+        }
+        if control.views.lease.asks(now, has_readers) {
+            control.replication.note_ack_request();
+            control.wake_master_link();
+        }
+        control.views.lease.reading(now)
+    }
+
+    /// Handles a request of the master that grants a lease. Returns false for any other request.
+    pub(super) fn take_lease(&mut self, request: Args<'_>) -> bool {
+        let Some(text) = ping_text(request).and_then(|it| it.strip_prefix(LEASE.as_bytes())) else {
+            return false;
+        };
+        let me = self.control.cluster.as_ref().and_then(|cluster| cluster.name());
+        if let [node, from, until] = Vec::from_iter(String::from_utf8_lossy(text).split(' '))[..]
+            && me.is_some_and(|me| me.as_str() == node)
+            && let (Ok(from), Ok(until)) = (from.parse(), until.parse())
+            && self.control.views.lease.take_grant(self.data.now_ms, from..until)
+        {
+            self.control.views.has_emptied_caches = false;
+            self.wake_postponed();
+        }
+        true
+    }
+
     /// Invalidates all that clients have cached when this node stops serving, because it hears of no more
     /// writes. Clients that wait for keys of a replica stop waiting.
     pub(crate) fn warn_readers(&mut self) {
+        let reading = self.reading(self.control.tracking.is_on() || !self.control.queues.is_empty());
         let control = &mut *self.control;
         let has_stopped = control.routes.as_ref().is_some_and(|routes| routes.own_stop().is_some());
-        let is_due = has_stopped || control.is_gate_stuck() || control.hides_data();
+        let is_due = has_stopped || control.is_gate_stuck() || reading != Reading::Runs;
         if !std::mem::replace(&mut control.views.has_emptied_caches, is_due) && is_due {
             self.invalidate_all();
         }
-        if self.control.hides_data() && self.control.replication.master().is_some() {
+        if reading == Reading::Refused && self.control.replication.master().is_some() {
             self.refuse_key_waits(HIDDEN);
         }
     }
 
-    /// Writes a mark if output waits for one. It must not tear a transaction, and a master that has stopped its
-    /// writes for a successor adds nothing to its stream.
+    /// Whether the gate may add to the stream. It must not tear a transaction, and a master that has stopped its
+    /// writes for a successor adds nothing.
+    fn may_extend_stream(&self) -> bool {
+        self.control.loading.is_none()
+            && !self.control.replication.awaits_successor()
+            && !self.is_within_request()
+    }
+
+    /// Writes a mark if output waits for one.
     pub(crate) fn write_due_mark(&mut self) {
-        let control = &*self.control;
-        let may_write = control.loading.is_none() && !control.replication.awaits_successor();
-        if control.commit.gate.is_due() && may_write && !self.is_within_request() {
+        if self.control.commit.gate.is_due() && self.may_extend_stream() {
             self.hand_over();
             let (before, group) = (self.control.replication_offset(), self.control.aof.last_group());
             if self.control.commit.gate.has_other_members() {
@@ -184,6 +234,18 @@ impl Server<'_> {
             }
             self.control.commit.gate.write_mark(before, group);
         }
+    }
+
+    /// Answers the requests for leases whose marks have passed.
+    fn grant_leases(&mut self) {
+        let Control { views, commit, config, propagation, .. } = &mut *self.control;
+        let length = Watch::lease_ms(config.int(key::CLUSTER_NODE_TIMEOUT).unsigned_abs());
+        let passed = views.lease_requests.extract_if(.., |_, (mark, _)| *mark <= commit.gate.passed().0);
+        for (node, (_, from)) in passed.filter(|(node, _)| commit.gate.may_grant_lease(*node)) {
+            let text = format!("{LEASE}{node} {from} {}", from.saturating_add_unsigned(length));
+            propagation.add_for_replicas(OwnedArgs::new(["PING", &text]).args());
+        }
+        self.hand_over();
     }
 
     /// Lets the marks pass that all members have confirmed.
@@ -194,6 +256,9 @@ impl Server<'_> {
         control.commit.gate.advance(&log, least);
         if control.views.is_urgent || !control.views.tickets.is_empty() || log.may_lack_writes {
             control.views.wake.notify_one();
+        }
+        if !control.views.lease_requests.is_empty() && !control.stopping && self.may_extend_stream() {
+            self.grant_leases();
         }
     }
 

@@ -185,7 +185,7 @@ fn slot_that_left(request: Args<'_>) -> Option<Slot> {
     u16::try_from(number).ok().filter(|&number| number < SLOTS).map(Slot::new)
 }
 
-fn ping_text(request: Args<'_>) -> Option<&[u8]> {
+pub(super) fn ping_text(request: Args<'_>) -> Option<&[u8]> {
     request.get(1).filter(|_| request.len() == 2 && request.is(0, "ping"))
 }
 

@@ -76,7 +76,9 @@ impl Server<'_> {
     /// Runs a request of a client that repeats writes. The error is the error reply.
     pub fn repeat(&mut self, client: Place, request: Args<'_>) -> Result<(), String> {
         let is_offline = self.control.offline.is_some();
-        if (self.control.cluster.is_some() || is_offline) && self.repeat_for_job(request) {
+        if (self.control.cluster.is_some() || is_offline) && self.repeat_for_job(request)
+            || self.control.commit.gate.needs_lease() && self.take_lease(request)
+        {
             return Ok(());
         }
         if is_offline { self.repeat_offline(client, request) } else { self.repeat_command(client, request) }

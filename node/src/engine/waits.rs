@@ -6,7 +6,14 @@ use slotproof_model::{Slot, key_slot};
 use super::{Blocked, Command, Flag, Place, Server, Session, Waiting};
 use crate::resp::Args;
 
-/// Whether a command waits for the end of CLIENT PAUSE.
+/// Lets a request wait for an answer of other nodes, which has its own time limit. That answer wakes the client.
+/// Nothing does if they fall silent, so it looks again by itself.
+pub(super) fn wait_briefly(server: &mut Server<'_>, client: Place) {
+    let until_ms = Some(server.data.now_ms.saturating_add_unsigned(CRON_MS));
+    server.control.clients[client].blocked = Some(Blocked { why: Waiting::Pause, until_ms });
+}
+
+/// Whether a command waits for the end of a pause.
 pub(super) fn postpone(server: &mut Server<'_>, client: Place, command: &'static Command) -> bool {
     let Some(pause) = server.paused() else { return false };
     let holds_reads = server.control.replication.holds_reads;
@@ -119,9 +126,7 @@ pub(super) fn waits_for_epochs(server: &mut Server<'_>, client: Place, args: Arg
     let waits =
         server.with_cluster(|cluster, server| cluster.awaits_epochs(server, client, args)) == Some(true);
     if waits {
-        // A PONG wakes the client. Nothing does if a master falls silent, so it looks again by itself.
-        let until_ms = Some(server.data.now_ms.saturating_add_unsigned(CRON_MS));
-        server.control.clients[client].blocked = Some(Blocked { why: Waiting::Pause, until_ms });
+        wait_briefly(server, client);
     }
     waits
 }

@@ -553,12 +553,14 @@ async fn repeat_stream(
             next_ack.as_mut().reset(Instant::now() + Duration::from_secs(1));
             // An acknowledgement of any offset would count for `min-replicas-to-write`.
             if !shared.borrow().control.replication.lineage().lacks_write() {
+                let lease_ms = shared.borrow_mut().control.views.lease.take_request();
                 let control = &shared.borrow().control;
                 let request = control.replication.report.acknowledgement(
                     offset,
                     durable.reached(),
                     control.has_plain_readers(),
                     confirmer.confirmation(),
+                    lease_ms,
                 );
                 wire.offer(&request);
             }

@@ -391,6 +391,7 @@ impl Server<'_> {
             replica.advanced_ms = now;
         }
         let confirmation = session.node.zip(report.confirmation).filter(|_| replica.is_online());
+        let lease_ms = report.lease_ms;
         (replica.report, replica.durable) = (report, durable);
         self.control.moves.wake_jobs();
         replica.acknowledged = replica.acknowledged.max(offset);
@@ -401,6 +402,9 @@ impl Server<'_> {
         }
         if let Some((node, confirmation)) = confirmation {
             self.control.commit.gate.hear(node, confirmation);
+            if let Some(asked_ms) = lease_ms {
+                self.control.note_lease_request(node, asked_ms);
+            }
             self.send_committed();
         }
         self.serve_wait();

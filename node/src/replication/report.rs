@@ -1,7 +1,7 @@
 //! What a cluster node tells its master for hand-overs and views, in words that other servers ignore.
 //!
 //! It names itself as a capability of REPLCONF. Its report follows the offset of REPLCONF ACK, as pairs
-//! of words: `saving JOB`, `saved JOB`, `fault TEXT`, `readers plain` and `confirms CONFIRMATION`.
+//! of words: `saving JOB`, `saved JOB`, `fault TEXT`, `readers plain`, `confirms CONFIRMATION` and `lease TIME`.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use slotproof_model::migration::{JobName, MAX_RECORDS};
 use slotproof_model::views::Confirmation;
 
 use crate::engine::{Control, Place};
-use crate::resp::{Args, write_request};
+use crate::resp::{Args, parse_i64, write_request};
 
 /// How the capability begins that has the name of a node.
 pub(crate) const NAME_CAPABILITY: &str = "slotproof-node=";
@@ -28,6 +28,8 @@ pub(crate) struct Report {
     pub(crate) has_plain_readers: bool,
     /// What it confirms to a linearizable shard. Only the master's copy has this.
     pub(crate) confirmation: Option<Confirmation>,
+    /// The time from which it wants a lease for reads. Only the master's copy has this.
+    pub(crate) lease_ms: Option<i64>,
 }
 
 impl Report {
@@ -41,6 +43,8 @@ impl Report {
                 report.fault = Some(text.replace(char::is_control, " "));
             } else if words.is(at - 1, "confirms") {
                 report.confirmation = Confirmation::parse(value);
+            } else if words.is(at - 1, "lease") {
+                report.lease_ms = parse_i64(value);
             } else if words.is(at - 1, "readers") {
                 report.has_plain_readers = true;
             } else if is_saved || words.is(at - 1, "saving") {
@@ -57,13 +61,16 @@ impl Report {
         durable: Option<i64>,
         has_plain_readers: bool,
         confirmation: Option<Confirmation>,
+        lease_ms: Option<i64>,
     ) -> Vec<u8> {
+        let lease_ms = lease_ms.map(|time| time.to_string());
         let confirmation = confirmation.map(|it| it.to_string());
         let durable = durable.map(|offset| offset.to_string());
         let (offset, mut request) = (offset.to_string(), Vec::new());
         let mut words = vec!["REPLCONF", "ACK", &offset];
         words.extend(durable.iter().flat_map(|offset| ["FACK", offset]));
         words.extend(confirmation.iter().flat_map(|text| ["confirms", text]));
+        words.extend(lease_ms.iter().flat_map(|time| ["lease", time]));
         words.extend(self.fault.iter().flat_map(|why| ["fault", why]));
         words.extend(["readers", "plain"].into_iter().filter(|_| has_plain_readers));
         for (job, is_saved) in &self.imports {
