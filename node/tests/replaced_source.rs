@@ -285,6 +285,35 @@ fn a_request_is_answered_although_its_client_has_sent_its_last_byte() {
     }
 }
 
+/// Its client may have had a timeout, and repeats the write on another connection.
+#[test]
+#[ignore = "slow"]
+fn a_waiting_write_does_not_run_after_its_client_has_closed_the_connection() {
+    let ([a, b, r], slot, port) = ([1, 2, 3].map(NodeId::from_seed), key_slot(b"k"), free_port());
+    let open = format!(" 0-16383 [{slot}->-{b}]");
+    let (source, _files) = start(&[myself(a, 1, &open), master(b, 2, ""), replica_of(a, r, port, port)]);
+    let (mut operator, mut client) = (source.client(), source.client());
+    let sent = |requests: &str| {
+        let mut writer = source.client();
+        source.while_stopped(|| {
+            writer.send_raw(requests.as_bytes());
+            writer.stream.shutdown(Shutdown::Write).expect("half of the connection ends");
+        });
+        writer
+    };
+    wait_for("the source serves", || client.run("SET other 0") == "+OK");
+    let mut writer = sent("CLIENT PAUSE 1500 WRITE\r\nINCR other\r\n");
+    assert!(writer.reply() == "+OK" && writer.is_closed());
+    assert_eq!([client.run("CLIENT UNPAUSE"), client.run("GET other")], ["+OK", "\"0\""]);
+
+    operator.send_raw(format!("MIGRATE 127.0.0.1 {port} k 0 60000\r\n").as_bytes());
+    wait_for("MIGRATE waits for the replica", || info(&mut client, "blocked_clients") == 1);
+    let mut writer = sent("FLUSHALL\r\nINCR other\r\n");
+    assert!([writer.reply(), writer.reply()].iter().all(|it| it.starts_with("-TRYAGAIN ")));
+    assert!(writer.is_closed());
+    assert_eq!(client.run("GET other"), "\"0\"");
+}
+
 #[test]
 fn a_source_that_was_replaced_during_a_move_does_not_say_that_no_key_is_left() {
     let ([a, b], successor, port) = ([1, 2].map(NodeId::from_seed), Peer::new(3), free_port());

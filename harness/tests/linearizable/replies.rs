@@ -161,3 +161,48 @@ fn a_member_that_is_cut_off_shows_no_data_once_its_master_has_gone_on() -> io::R
     rig.network.heal(false);
     wait_for("it serves again", || Ok(pipeline(&mut reader, &requests)? == ["new", "1", "1"]))
 }
+
+/// Reads until a read has waited for too long.
+fn await_refusal(client: &mut Connection) -> io::Result<()> {
+    wait_for("requests wait", || {
+        Ok(matches!(client.call(&["GET", &key()])?, Value::Error(it) if it.contains("waited for too long")))
+    })
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_request_that_waits_too_long_for_a_failover_never_runs() -> io::Result<()> {
+    let (rig, key) = (start_patient()?, key());
+    let (incr, script) = (["INCR", &key], ["EVAL", "return redis.call('INCR', KEYS[1])", "1", &key]);
+    let mut client = rig.node(0).connect()?;
+    let paused = pipeline(&mut client, &[&["CLIENT", "PAUSE", "1500", "WRITE"], &incr])?;
+    assert_eq!(paused, ["OK", "1"], "the pause of an operator has no limit");
+
+    rig.network.block_only(Traffic::Bus, &[0], &[3]);
+    rig.node(3).ask("CLUSTER FAILOVER")?;
+    await_refusal(&mut client)?;
+    let requests: [&[&str]; 7] = [&incr, &["PING"], &["MULTI"], &incr, &["EXEC"], &script, &["GET", &key]];
+    let again = "TRYAGAIN";
+    assert_eq!(pipeline(&mut client, &requests)?, [again, "PONG", "OK", "QUEUED", again, again, again]);
+    rig.network.heal(false);
+    assert_eq!(insist(&rig, &["GET", &key])?, bulk("1"));
+    Ok(())
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_request_that_waits_too_long_for_a_hand_over_never_runs() -> io::Result<()> {
+    let (rig, key) = (start_patient()?, key());
+    // The source and its replica can freeze the slot, but no majority decides.
+    let others = rig.network.others(&[0, 3]);
+    rig.network.block_only(Traffic::Bus, &others, &rig.network.others(&[]));
+    rig.node(0).ask(&format!("CLUSTER MIGRATESLOTS SLOTSRANGE 0 0 NODE {}", rig.network.name(1)))?;
+    let (mut client, incr) = (rig.node(0).connect()?, ["INCR", &key]);
+    await_refusal(&mut client)?;
+    let again = "TRYAGAIN";
+    let replies = pipeline(&mut client, &[&incr, &["MULTI"], &incr, &["EXEC"], &["FLUSHALL"]])?;
+    assert_eq!(replies, [again, "OK", again, again, again]);
+    rig.network.heal(false);
+    assert_eq!(insist(&rig, &["GET", &key])?, Value::Nil);
+    Ok(())
+}

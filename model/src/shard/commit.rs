@@ -10,6 +10,8 @@ use crate::pace::{CRON_MS, Millis};
 /// A reply waits this long for the gate, and then gets an error. Clients repeat a request after their
 /// timeout, so that a write would run twice. The shortest common timeout is the 2 s of Jedis.
 pub const LONGEST_HOLD_MS: Millis = 1100;
+/// A request waits this long before it runs. Its reply may be held after that, and both fit into the 2 s.
+const LONGEST_DELAY_MS: Millis = 700;
 
 /// What a request has done, besides reading.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -90,6 +92,36 @@ impl HoldClock {
             self.recent.pop_front();
         }
         self.overdue
+    }
+}
+
+/// The wait of a client's next request, which has not run. Times are Unix times in milliseconds.
+///
+/// When it is over, that request is refused, because its client may have sent it again. So are those that
+/// have waited behind it: a client may repeat the whole pipeline.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Delay {
+    end_ms: Option<i64>,
+}
+
+impl Delay {
+    /// Notes that the request has to wait. Returns until when it may, if that is limited.
+    pub fn begin(&mut self, now_ms: i64, is_linearizable: bool) -> Option<i64> {
+        let limit = if is_linearizable { now_ms.saturating_add_unsigned(LONGEST_DELAY_MS) } else { i64::MAX };
+        self.end_ms = Some(self.end_ms.map_or(limit, |end| end.min(limit)));
+        self.end_ms.filter(|end| *end < i64::MAX)
+    }
+
+    /// Ends the wait, because the client has closed its connection. Returns whether a request has waited.
+    pub fn abandon(&mut self) -> bool {
+        self.end_ms = self.end_ms.and(Some(i64::MIN));
+        self.end_ms.is_some()
+    }
+
+    /// Whether the requests that have waited must not run any more.
+    #[inline]
+    pub fn is_over(self, now_ms: i64) -> bool {
+        self.end_ms.is_some_and(|end| end <= now_ms)
     }
 }
 

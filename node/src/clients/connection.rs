@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
+use slotproof_model::shard::commit::Delay;
 use tokio::sync::Notify;
 
 use super::input::Input;
@@ -188,16 +189,21 @@ impl Connection {
             server.control.stats.query_limit_disconnections += 1;
         }
         server.check_output(client);
-        if input > 0 && server.control.aof.is_full() {
+        let time_left = |until: i64| Duration::from_millis(u64::try_from(until - now).unwrap_or(0));
+        if input > 0 && server.control.aof.is_full() && !server.control.clients[client].delay.is_over(now) {
             server.wait_for_aof(client);
-            return NextAction::Wait(None);
+            let is_next = server.control.clients[client]
+                .blocked
+                .as_ref()
+                .is_none_or(|it| matches!(it.why, Waiting::Pause));
+            return NextAction::Wait(is_next.then(|| server.note_delay(client)).flatten().map(time_left));
         }
         let session = &server.control.clients[client];
         if is_cut && session.close == Close::Open {
             return NextAction::GoOn;
         }
         let until = session.blocked.as_ref().and_then(|blocked| blocked.until_ms);
-        NextAction::Wait(until.map(|until| Duration::from_millis(u64::try_from(until - now).unwrap_or(0))))
+        NextAction::Wait(until.map(time_left))
     }
 
     /// Runs requests for one turn, and at least one. Returns whether requests are left because the
@@ -220,7 +226,7 @@ impl Connection {
                 || session.blocked.is_some()
                 || server.control.stopping
                 || reply.pending().len() >= OUTPUT_LIMIT
-                || server.control.aof.is_full()
+                || server.control.aof.is_full() && !session.delay.is_over(server.data.now_ms)
             {
                 break;
             }
@@ -253,6 +259,7 @@ impl Connection {
             match complete {
                 Ok(None) => {
                     self.input.await_rest(&mut self.parser);
+                    server.control.clients[client].delay = Delay::default();
                     break;
                 }
                 Ok(Some(len)) => {
@@ -292,7 +299,11 @@ impl Connection {
                 }
             }
         }
-        server.control.clients[client].outbox.take_back(reply);
+        let session = &mut server.control.clients[client];
+        session.outbox.take_back(reply);
+        if self.input.is_empty() {
+            session.delay = Delay::default();
+        }
         is_cut
     }
 
@@ -350,6 +361,14 @@ impl Connection {
                     && clients as i64 <= control.config.int(key::MAXCLIENTS) / 2 =>
             {
                 self.input.give_back();
+                // It may have given up, and sent the requests that wait again. So they get errors now.
+                if session
+                    .blocked
+                    .take_if(|it| matches!(it.why, Waiting::Pause) && session.delay.abandon())
+                    .is_some()
+                {
+                    return Poll::Ready(Event::Progress);
+                }
                 let has_more_replies = match &session.blocked {
                     Some(blocked) => matches!(blocked.why, Waiting::Disk { .. }),
                     None => unsent >= OUTPUT_LIMIT && !self.input.is_empty(),

@@ -197,6 +197,7 @@ fn pause(call: &mut Call<'_>) {
     };
     // A new pause can only make the current one longer and stricter.
     let old = call.server().paused();
+    call.control.views.operator_pauses_until_ms = until_ms.max(call.control.views.operator_pauses_until_ms);
     call.server().set_pause(Some(Pause {
         until_ms: old.map_or(until_ms, |old| old.until_ms.max(until_ms)),
         all: all || old.is_some_and(|old| old.all),
@@ -205,6 +206,7 @@ fn pause(call: &mut Call<'_>) {
 }
 
 fn unpause(call: &mut Call<'_>) {
+    call.control.views.operator_pauses_until_ms = 0;
     call.server().end_pause();
     call.reply.ok();
 }

@@ -4,15 +4,15 @@ use std::borrow::Cow;
 use std::time::{Duration, Instant};
 
 use slotproof_model::migration::JobInput;
-use slotproof_model::shard::commit::{Impact, Reading};
+use slotproof_model::shard::commit::{Delay, Impact, Reading};
 use slotproof_model::{RequestKind, Route, RouteTable, SLOTS, Slot, key_slot};
 
 use super::access::Origin;
 use super::gate::STUCK;
 use super::transaction::enqueue;
 use super::waits::{
-    FOR_JOB, migrated_slot, postpone, wait_briefly, waits_for_epochs, waits_for_job, waits_for_migrate,
-    waits_for_stream, writes_now,
+    DELAYED, delay, is_refused_late, migrated_slot, postpone, wait_briefly, waits_for_epochs, waits_for_job,
+    waits_for_migrate, waits_for_stream, writes_now,
 };
 use super::{
     Blocked, Call, Command, Data, Flag, Place, ReplyMode, Server, Session, Waiting, monitor, slowlog,
@@ -29,7 +29,11 @@ pub fn dispatch(server: &mut Server<'_>, client: Place, reply: &mut Reply, args:
     }
     let mut mark = reply.mark();
     let (mut keeps_asking, mut may_be_held) = (false, false);
+    let is_late = server.control.clients[client].delay.is_over(server.data.now_ms);
     match accept(server, client, reply, args) {
+        Some(command) if is_late && is_refused_late(server, client, command) => {
+            turn_away(server, client, reply, command, DELAYED);
+        }
         Some(command) if server.control.pause.is_some() && postpone(server, client, command) => {
             return false;
         }
@@ -122,6 +126,9 @@ pub fn dispatch(server: &mut Server<'_>, client: Place, reply: &mut Reply, args:
     // ASKING holds for the next command, and for all of a transaction.
     session.asking &= keeps_asking || session.multi.is_some();
     session.has_told_slots = false;
+    if !is_late {
+        session.delay = Delay::default();
+    }
     if !session.awaited_pongs.is_empty() {
         session.awaited_pongs.clear();
     }
@@ -380,7 +387,10 @@ fn accept(
         && let Some(text) = routes.error_text(route, session.is_at_main_port(&server.control.config))
     {
         if route == Route::TryAgain && is_held(routes, session, command, args) {
-            session.blocked = Some(FOR_JOB);
+            match session.delay.is_over(server.data.now_ms) {
+                true => turn_away(server, client, reply, command, DELAYED),
+                false => delay(server, client, None),
+            }
             return None;
         }
         end_transaction(server, client, command);

@@ -48,6 +48,8 @@ pub(crate) struct ViewWork {
     pub(crate) lease: ReadLease,
     /// The members that have asked this master for a lease, each with its mark and its time.
     lease_requests: BTreeMap<NodeId, (u64, i64)>,
+    /// The end of CLIENT PAUSE, as Unix time in milliseconds. The server's own pauses do not count.
+    pub(crate) operator_pauses_until_ms: i64,
 }
 
 impl Control {

@@ -7,6 +7,7 @@ use std::rc::Rc;
 
 use slotproof_model::SlotSet;
 use slotproof_model::migration::JobName;
+use slotproof_model::shard::commit::Delay;
 
 use super::{Blocked, Outbox, Tracker, TrackingMode, Transaction};
 use crate::acl::User;
@@ -219,6 +220,8 @@ pub struct Session {
     pub(crate) awaited_pongs: BTreeMap<slotproof_model::NodeId, Option<PongNumber>>,
     /// What it waits for. Absent if it does not wait.
     pub blocked: Option<Blocked>,
+    /// For how long its next request may wait before it runs.
+    pub(crate) delay: Delay,
     /// Whether an ASKING applies to its next command.
     pub asking: bool,
     /// Whether it may read from a replica (READONLY).
@@ -290,6 +293,7 @@ impl Session {
             awaits_freeing: false,
             awaited_pongs: Default::default(),
             blocked: None,
+            delay: Delay::default(),
             asking: false,
             readonly: false,
             reply_mode: ReplyMode::On,

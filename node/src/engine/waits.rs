@@ -1,10 +1,43 @@
 //! Decides whether a request waits before it runs. Its connection passes it again when the wait is over.
 
 use slotproof_model::pace::CRON_MS;
+use slotproof_model::shard::commit::Delay;
 use slotproof_model::{Slot, key_slot};
 
 use super::{Blocked, Command, Flag, Place, Server, Session, Waiting};
 use crate::resp::Args;
+
+/// The error of a request whose [`Delay`] is over.
+pub(super) const DELAYED: &str = "-TRYAGAIN This request has waited for too long, and has not run";
+
+impl Server<'_> {
+    /// Notes that a client's next request cannot run now. Returns when to look at it again, if its wait has a
+    /// limit. The time of CLIENT PAUSE does not count, because that is meant to hold requests.
+    pub(crate) fn note_delay(&mut self, client: Place) -> Option<i64> {
+        let (now, is_limited) = (self.data.now_ms, self.control.commit.gate.has_view());
+        let (paused_until, session) =
+            (self.control.views.operator_pauses_until_ms, &mut self.control.clients[client]);
+        if now < paused_until {
+            session.delay = Delay::default();
+            return is_limited.then_some(paused_until);
+        }
+        session.delay.begin(now, is_limited)
+    }
+}
+
+/// Lets a request wait until a time, or else until its client is woken.
+pub(super) fn delay(server: &mut Server<'_>, client: Place, until_ms: Option<i64>) {
+    let until_ms = until_ms.into_iter().chain(server.note_delay(client)).min();
+    server.control.clients[client].blocked = Some(Blocked { why: Waiting::Pause, until_ms });
+}
+
+/// Whether a command is refused after a [`Delay`]: it would use the data, or wait again.
+pub(super) fn is_refused_late(server: &Server<'_>, client: Place, command: &Command) -> bool {
+    let session = &server.control.clients[client];
+    writes_now(session, command)
+        || command.uses_data() && (session.multi.is_none() || command.has(Flag::IsExec))
+        || server.control.pause.is_some_and(|pause| pause.all)
+}
 
 /// Lets a request wait for an answer of other nodes, which has its own time limit. That answer wakes the client.
 /// Nothing does if they fall silent, so it looks again by itself.
@@ -17,12 +50,12 @@ pub(super) fn wait_briefly(server: &mut Server<'_>, client: Place) {
 pub(super) fn postpone(server: &mut Server<'_>, client: Place, command: &'static Command) -> bool {
     let Some(pause) = server.paused() else { return false };
     let holds_reads = server.control.replication.holds_reads;
-    let session = &mut server.control.clients[client];
+    let session = &server.control.clients[client];
     let waits = !session.repeats
         && session.replica.is_none()
         && (pause.all || writes_now(session, command) || holds_reads && reads_now(session, command));
     if waits {
-        session.blocked = Some(Blocked { why: Waiting::Pause, until_ms: Some(pause.until_ms) });
+        delay(server, client, Some(pause.until_ms));
     }
     waits
 }
@@ -43,8 +76,7 @@ pub(super) fn waits_for_stream(
                 server.control.replication.awaits_successor() || server.meets_undeleted_key(command, args)
             }));
     if waits {
-        let until_ms = Some(server.data.now_ms.saturating_add_unsigned(CRON_MS));
-        server.control.clients[client].blocked = Some(Blocked { why: Waiting::Pause, until_ms });
+        delay(server, client, Some(server.data.now_ms.saturating_add_unsigned(CRON_MS)));
     }
     waits
 }
@@ -90,14 +122,18 @@ pub(super) fn waits_for_migrate(
 ) -> bool {
     let session = &server.control.clients[client];
     let is_client = !session.repeats && session.replica.is_none();
-    is_client
-        && migrated_slot(session, command, args).is_none()
-        && writes_now(session, command)
-        && server.postpones_write(client, |server, slot| {
-            runs_any(&server.control.clients[client], command, args, |command, args| {
-                uses_any_slot(command, args) || command.keys(args).next().map(key_slot) == Some(slot)
-            })
+    if !is_client || migrated_slot(session, command, args).is_some() || !writes_now(session, command) {
+        return false;
+    }
+    let until_ms = server.hold_for_migrate(|server, slot| {
+        runs_any(&server.control.clients[client], command, args, |command, args| {
+            uses_any_slot(command, args) || command.keys(args).next().map(key_slot) == Some(slot)
         })
+    });
+    if until_ms.is_some() {
+        delay(server, client, until_ms);
+    }
+    until_ms.is_some()
 }
 
 /// Whether a command may use keys that it does not name.
@@ -131,9 +167,6 @@ pub(super) fn waits_for_epochs(server: &mut Server<'_>, client: Place, args: Arg
     waits
 }
 
-/// The wait of a client for a job. It tries its request again whenever it is woken.
-pub(super) const FOR_JOB: Blocked = Blocked { why: Waiting::Pause, until_ms: None };
-
 /// Whether a command waits because a job or a standstill pauses all writes, or because it may use a
 /// held slot that it does not name.
 #[inline]
@@ -148,12 +181,12 @@ pub(super) fn waits_for_job(
     if !is_paused && !holds {
         return false;
     }
-    let session = &mut server.control.clients[client];
+    let session = &server.control.clients[client];
     let may_use_held = runs_any(session, command, args, uses_any_slot);
     let is_client = !session.repeats && session.replica.is_none();
     let waits = is_client && (holds && may_use_held || is_paused && writes_now(session, command));
     if waits {
-        session.blocked = Some(FOR_JOB);
+        delay(server, client, None);
     }
     waits
 }

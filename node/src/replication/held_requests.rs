@@ -211,7 +211,7 @@ impl Server<'_> {
         self.control.replication.joined |= request.is_some_and(|it| matches!(it.kind, Kind::SetSlot(_)));
     }
 
-    /// Returns whether a client that has sent its last byte waits for a replica, or as briefly as for a MIGRATE.
+    /// Returns whether a client that has sent its last byte waits for a replica, or briefly for other nodes.
     /// Its program may have ended, so its request must run soon or fail.
     pub(crate) fn waits_after_last_byte(&mut self, client: Place) -> bool {
         let until_ms = self.end_of_wait(Subject::SetSlot, 0);
@@ -220,25 +220,23 @@ impl Server<'_> {
             request.until_ms = request.until_ms.min(until_ms);
             return true;
         }
-        let blocked = self.control.clients[client].blocked.as_ref();
+        let is_paused = self.data.now_ms < self.control.views.operator_pauses_until_ms;
+        let blocked = self.control.clients[client].blocked.as_ref().filter(|_| !is_paused);
         blocked.is_some_and(
             |it| matches!(it, Blocked { why: Waiting::Pause, until_ms: Some(end) } if *end <= until_ms),
         )
     }
 
-    /// Lets a write wait if a MIGRATE waits whose slot it `may_use`.
-    pub(crate) fn postpones_write(&mut self, client: Place, may_use: impl Fn(&Self, Slot) -> bool) -> bool {
+    /// Returns until when a write waits, if a MIGRATE waits whose slot it `may_use`. It is woken after that MIGRATE.
+    pub(crate) fn hold_for_migrate(&mut self, may_use: impl Fn(&Self, Slot) -> bool) -> Option<i64> {
         let until_ms = self.control.replication.requests.held.iter().find_map(|it| match it.kind {
             Kind::Migrate(slot, until_ms) if self.data.now_ms < until_ms && may_use(self, slot) => {
                 Some(until_ms)
             }
             _ => None,
         });
-        if until_ms.is_some() {
-            self.control.replication.requests.has_held_writes = true;
-            self.control.clients[client].blocked = Some(Blocked { why: Waiting::Pause, until_ms });
-        }
-        until_ms.is_some()
+        self.control.replication.requests.has_held_writes |= until_ms.is_some();
+        until_ms
     }
 
     /// Wakes the clients whose request a replica has confirmed.
