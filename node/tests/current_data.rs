@@ -209,7 +209,7 @@ fn only_a_master_deletes_expired_fields() {
     );
     play(&server, "HGET h a -> (nil)\nHINCRBY h b 5 -> :5\nHLEN h -> :2");
     wait_until_equal(&mut master, &mut replica);
-    play(&copy, "HLEN h -> :2\nEXISTS all -> :1\nHPTTL h FIELDS 1 b -> [:-1]");
+    play(&copy, "HLEN h -> :2\nEXISTS all -> :0\nDBSIZE -> :4\nHPTTL h FIELDS 1 b -> [:-1]");
     assert_eq!(master.run("DEBUG SET-ACTIVE-EXPIRE 1"), "+OK");
-    wait_for("the other hash is deleted", || replica.run("EXISTS all") == ":0");
+    wait_for("the other hash is deleted", || replica.run("DBSIZE") == ":3");
 }

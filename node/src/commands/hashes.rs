@@ -233,7 +233,6 @@ fn hdel(call: &mut Call<'_>) -> Outcome {
     Ok(())
 }
 
-/// As in Redis and Valkey, expired fields count until they are deleted.
 fn hlen(call: &mut Call<'_>) -> Outcome {
     let args = call.args;
     let (hash, clock) = read_all(call.data, &args[1])?;

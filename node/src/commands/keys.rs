@@ -3,7 +3,7 @@
 use super::collections::{ScanOptions, scan_cursor};
 use super::{Spec, help, text};
 use crate::config::key;
-use crate::data::{EventKind, Expiry, StrRef, ValueRef, glob_match, has_expired, pattern_slot};
+use crate::data::{EventKind, Expiry, StrRef, ValueRef, glob_match, key_has_expired, pattern_slot};
 use crate::engine::Call;
 use crate::resp::parse_i64;
 
@@ -129,8 +129,8 @@ fn keys(call: &mut Call<'_>) {
     let deletes_expired = call.control.commit.gate.deletes_expired();
     let (mark, mut found, mut expired) = (call.reply.mark(), 0, Vec::new());
     let keys = call.data.db().iter_in(pattern_slot(pattern));
-    for (key, _, expiry) in keys.filter(|(key, ..)| all || glob_match(pattern, key)) {
-        if expiry.is_none_or(|t| !has_expired(t, now)) {
+    for (key, value, expiry) in keys.filter(|(key, ..)| all || glob_match(pattern, key)) {
+        if !key_has_expired(value, expiry, now) {
             call.reply.bulk(key);
             found += 1;
         } else if deletes_expired {
@@ -170,7 +170,7 @@ fn scan(call: &mut Call<'_>) {
         let wanted = options.matches(key)
             && options.kind.is_none_or(|k| k.eq_ignore_ascii_case(value.type_name().as_bytes()));
         if wanted {
-            let list = if expiry.is_some_and(|t| has_expired(t, now)) { &mut expired } else { &mut found };
+            let list = if key_has_expired(value, expiry, now) { &mut expired } else { &mut found };
             list.push(key.to_vec());
         }
     });
@@ -203,7 +203,7 @@ fn randomkey(call: &mut Call<'_>) {
             return call.reply.bulk(key);
         }
     }
-    match call.data.db().iter_in(None).find(|(.., expiry)| expiry.is_none_or(|t| !has_expired(t, now))) {
+    match call.data.db().iter_in(None).find(|(_, value, expiry)| !key_has_expired(*value, *expiry, now)) {
         Some((key, ..)) => call.reply.bulk(key),
         None => call.reply.null(),
     }

@@ -1,8 +1,9 @@
 //! Deletes the fields of hashes that have expired.
 //!
 //! A field expires by the rules of a key. Only a master deletes it, and records an HDEL. A replica
-//! hides it until that HDEL arrives, and a repeated write sees it. The keyspace has a schedule of
-//! the hashes with such fields, so that other hashes cost nothing.
+//! hides it until that HDEL arrives, and a repeated write sees it. A hash whose fields have all
+//! expired is a key that has expired. The keyspace has a schedule of the hashes with such fields, so
+//! that other keys cost nothing.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -107,6 +108,7 @@ impl Keyspace {
     }
 
     /// Whether a field of any hash may have expired.
+    #[inline]
     pub(crate) fn has_due_fields(&self, now: i64) -> bool {
         self.schedule.may_be_due(now)
     }
@@ -177,7 +179,7 @@ impl Keyspace {
                 break;
             };
             self.schedule.cursor = slot.index() as u16;
-            // The key itself may have expired.
+            // The key itself may have expired, or all of its fields.
             self.get_or_expire(&key, now);
             dropped += self.expire_first_fields(&key, now).max(1);
             self.reschedule(&key);
@@ -204,16 +206,16 @@ impl Keyspace {
         (may_delete && hash.next_expiry().is_some_and(|next| has_expired(next, now))).then_some(hash)
     }
 
-    /// Deletes fields that have expired, and the key if no field is left.
+    /// Deletes fields that have expired. The hash has another one.
     fn drop_fields(&mut self, key: &[u8], fields: &[Box<[u8]>], now: i64) {
         if fields.is_empty() {
             return;
         }
-        let Some((slot, key_hash, at)) = self.find_or_expire(key, now) else { return };
+        let Some((slot, _, at)) = self.find_or_expire(key, now) else { return };
         self.preserve_value(slot, Some(at));
         let Some(hash) = self.open(slot, at).and_then(|record| record.typed_mut::<Hash>()) else { return };
         let removed = fields.iter().filter(|field| hash.remove(field)).count();
-        let (is_empty, next) = (hash.is_empty(), hash.next_expiry());
+        let next = hash.next_expiry();
         self.expired_fields += removed as u64;
         self.schedule.set(slot, key, next);
         self.watched.changed(key);
@@ -223,12 +225,6 @@ impl Keyspace {
             self.dropped_fields.extend(fields.chunks(FIELDS_AT_ONCE).map(|fields| {
                 OwnedArgs::new([&b"HDEL"[..], key].into_iter().chain(fields.iter().map(|field| &**field)))
             }));
-        }
-        if is_empty {
-            if let Some(value) = self.remove_at(slot, key_hash, at).into_long_value() {
-                self.garbage.throw(value, false);
-            }
-            self.events.note(EventKind::Generic, "del", key);
         }
     }
 }

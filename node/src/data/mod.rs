@@ -45,7 +45,7 @@ pub use containers::element::Element;
 pub(crate) use defrag::DefragCursor;
 pub use events::{EventKind, Notices};
 pub use eviction::{Candidates, Draw, Pick};
-pub(crate) use expiry::has_expired;
+pub(crate) use expiry::{has_expired, key_has_expired};
 pub use garbage::{Garbage, Lazy};
 pub use glob::glob_match;
 pub(crate) use glob::pattern_slot;
@@ -364,7 +364,7 @@ impl Keyspace {
         let at = self.slots.get(slot.index())?.find(hash, key)?;
         if self.is_expired(self.slots[slot.index()].record(at)?, now) {
             if self.overdue == Overdue::Dropped && !self.moving.keeps(slot) {
-                self.expire(slot, hash, at);
+                self.expire(slot, hash, at, now);
             }
             return None;
         }
@@ -507,7 +507,7 @@ impl Keyspace {
         {
             // This also deletes an expired key that is only hidden, when a replica accepts writes
             // of its own.
-            self.expire(slot, hash, at);
+            self.expire(slot, hash, at, now);
             found = None;
         }
         self.changed(key);
@@ -713,7 +713,7 @@ impl Keyspace {
                     if dropped == limit {
                         return dropped;
                     }
-                    self.expire(Slot::new(slot as u16), hash, at);
+                    self.expire(Slot::new(slot as u16), hash, at, now);
                     dropped += 1;
                 }
                 self.next_expiry[slot] = self.slots[slot].next_time();
@@ -737,7 +737,7 @@ impl Keyspace {
         }
         for _ in 0..2 {
             let Some((hash, at)) = self.slots[slot.index()].due(now) else { break };
-            self.expire(slot, hash, at);
+            self.expire(slot, hash, at, now);
         }
         self.next_expiry[slot.index()] = self.slots[slot.index()].next_time();
     }

@@ -6,6 +6,7 @@ pub(crate) mod command_table;
 mod divergence;
 mod dumps;
 mod eviction;
+mod expired_hashes;
 mod failover;
 mod hook;
 mod propagation;

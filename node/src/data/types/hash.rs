@@ -280,6 +280,11 @@ impl Hash {
         }
     }
 
+    /// Returns whether the hash has fields, and all of them have expired before `now`.
+    pub(crate) fn has_expired(&self, now: i64) -> bool {
+        self.next_expiry().is_some_and(|next| has_expired(next, now)) && self.due_len(now) == self.len()
+    }
+
     /// Returns the fields that have expired before `now`.
     pub(crate) fn due(&self, now: i64) -> impl Iterator<Item = &[u8]> {
         self.expiring().take_while(move |(_, when)| has_expired(*when, now)).map(|(field, _)| field)
