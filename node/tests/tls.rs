@@ -219,7 +219,6 @@ fn the_ca_file_completes_a_chain_and_its_skipped_parts_are_logged() {
         (other.clone(), rootless),
         (format!(" {other}"), "or other characters in that line, so the section at line"),
         (other[1..].to_owned(), "a section has no BEGIN line"),
-        (other.replace("CERTIFICATE", "X509 CRL"), "a list of revoked certificates has no effect"),
     ] {
         assert_eq!(list(first), "+OK");
         server.wait_for(warning);
@@ -228,9 +227,40 @@ fn the_ca_file_completes_a_chain_and_its_skipped_parts_are_logged() {
         (other[..100].to_owned(), "a section has no END line: replace or remove the section at line 1"),
         (other.trim_end().to_owned(), "END is not alone in its line"),
         (other.replacen("MII", "MIJ", 1), "the certificate is malformed"),
+        (other.replace("CERTIFICATE", "X509 CRL"), "the list of revoked certificates is malformed"),
+        (root.revoke(7)[1..].to_owned(), "the list of revoked certificates that ends at line"),
     ] {
         assert_has(&list(first), error);
     }
+}
+
+#[test]
+fn a_list_in_the_ca_file_or_directory_shuts_a_certificate_out() {
+    let root = Certificates::new();
+    let issuer = root.intermediate("Issuer", |it| it.serial_number = Some(8.into()));
+    root.issue("stolen", |it| it.serial_number = Some(7.into()));
+    issuer.issue("same", |it| it.serial_number = Some(7.into()));
+    let text = |of: &Certificates| std::fs::read_to_string(of.path("ca.crt")).unwrap();
+    let both = text(&root) + &text(&issuer);
+    std::fs::write(issuer.path("ca.crt"), &both).unwrap();
+    std::fs::write(root.path("ca.crt"), &both).unwrap();
+    let (mut server, port) = start(&root, "");
+    assert_eq!(ping(port, &root.for_client("stolen")), "+PONG");
+
+    let (file, dir, mut admin) = (root.path("all.crt"), tempfile::tempdir().unwrap(), server.client());
+    std::fs::write(&file, both + &root.revoke(7)).unwrap();
+    assert_eq!(admin.run(&format!("CONFIG SET tls-ca-cert-file {file}")), "+OK");
+    assert_has(&ping(port, &root.for_client("stolen")), "it is revoked");
+    server.wait_for("\"CN=stolen\" is revoked by a list in tls-ca-cert-file");
+    assert_eq!(ping(port, &issuer.for_client("same")), "+PONG", "each authority has its own numbers");
+
+    let reload = format!("CONFIG SET tls-ca-cert-dir {}", dir.path().display());
+    std::fs::write(dir.path().join("list.pem"), root.revoke(8)).unwrap();
+    assert_eq!(admin.run(&reload), "+OK");
+    assert_has(&ping(port, &issuer.for_client("same")), "it is revoked");
+    assert_eq!(ping(port, &root.for_client("client")), "+PONG");
+    std::fs::write(dir.path().join("damaged.crl"), "0").unwrap();
+    assert_has(&admin.run(&reload), "damaged.crl: the list of revoked certificates is malformed");
 }
 
 #[test]

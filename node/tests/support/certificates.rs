@@ -2,7 +2,10 @@
 
 use std::fs;
 
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, date_time_ymd};
+use rcgen::{
+    BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer, DnType, IsCa,
+    KeyIdMethod, KeyPair, RevocationReason, RevokedCertParams, date_time_ymd,
+};
 use slotproof_node::net::tls::ClientOptions;
 use tempfile::TempDir;
 
@@ -46,6 +49,26 @@ impl Certificates {
         let certificate = params.signed_by(&key, &self.authority).expect("a certificate");
         fs::write(self.path(&format!("{name}.crt")), certificate.pem()).expect("a file");
         fs::write(self.path(&format!("{name}.key")), key.serialize_pem()).expect("a file");
+    }
+
+    /// Returns a list in the format PEM that revokes the certificate with this serial number.
+    #[allow(dead_code, reason = "the tests of the tool have no use for it")]
+    pub(crate) fn revoke(&self, serial: u64) -> String {
+        let revoked = RevokedCertParams {
+            serial_number: serial.into(),
+            revocation_time: date_time_ymd(2020, 1, 1),
+            reason_code: Some(RevocationReason::KeyCompromise),
+            invalidity_date: None,
+        };
+        let list = CertificateRevocationListParams {
+            this_update: date_time_ymd(2020, 1, 1),
+            next_update: date_time_ymd(2020, 2, 1),
+            crl_number: 1.into(),
+            issuing_distribution_point: None,
+            revoked_certs: vec![revoked],
+            key_identifier_method: KeyIdMethod::Sha256,
+        };
+        list.signed_by(&self.authority).and_then(|it| it.pem()).expect("a list")
     }
 
     pub(crate) fn path(&self, file: &str) -> String {

@@ -167,3 +167,20 @@ fn only_a_peer_with_a_certificate_is_a_witness_of_a_start() {
     peer.send(&meet_frame());
     wait_for("it joins", || !waits());
 }
+
+#[test]
+fn a_revoked_node_is_refused_on_the_bus_and_as_a_master() {
+    let certificates = Certificates::new();
+    certificates.issue("stolen", |it| it.serial_number = Some(7.into()));
+    let [crt, key, file] = ["stolen.crt", "stolen.key", "all.crt"].map(|it| certificates.path(it));
+    let authority = std::fs::read_to_string(certificates.path("ca.crt")).unwrap();
+    std::fs::write(&file, authority + &certificates.revoke(7)).unwrap();
+    let mut stolen =
+        Node::start(&certificates, &format!("--tls-cluster yes --tls-cert-file {crt} --tls-key-file {key}"));
+    let mut member = Node::start(&certificates, &format!("--tls-cluster yes --tls-ca-cert-file {file}"));
+    stolen.meet(&member);
+    member.server.wait_for("\"CN=stolen\" is revoked");
+    let options =
+        format!("--tls-replication yes --tls-ca-cert-file {file} --replicaof 127.0.0.1 {}", stolen.tls);
+    start(&certificates, &options).0.wait_for("\"CN=stolen\" is revoked");
+}

@@ -115,7 +115,7 @@ impl Extensions {
             "2.16.840.1.113730.1.1" => {
                 self.netscape_type = Some(*BitString::from_der(value)?.raw_bytes().first().unwrap_or(&0));
             }
-            // Redis checks neither revocations nor policies, even if their extensions are critical.
+            // As in Redis, no list is fetched and no policy is checked, even if their extensions are critical.
             "2.5.29.31" => {
                 Vec::<Vec<Any>>::from_der(value)?.iter().try_for_each(|it| check_distribution_point(it))?
             }
@@ -284,6 +284,56 @@ impl Certificate {
 impl fmt::Display for Certificate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.subject.fmt(f)
+    }
+}
+
+/// The certificates that one authority has revoked (RFC 5280, section 5).
+///
+/// It comes from the operator's own files, like a root, so its signature and its dates are not checked. The
+/// parsers of webpki and `x509-cert` refuse version 1, which `openssl ca` writes without a `crlnumber`.
+#[derive(Debug)]
+pub(super) struct RevocationList {
+    issuer: Name,
+    serials: BTreeSet<Vec<u8>>,
+}
+
+#[derive(Sequence)]
+struct Revoked {
+    serial: Any,
+    time: Any,
+    extensions: Option<Vec<Extension>>,
+}
+
+impl RevocationList {
+    /// The error is a whole sentence.
+    pub(super) fn parse(der: &[u8]) -> Result<Self, String> {
+        const OTHER_ISSUER: &str = "2.5.29.29";
+        let (issuer, entries) =
+            Self::decode(der).map_err(|e| format!("the list of revoked certificates is malformed ({e})"))?;
+        if entries
+            .iter()
+            .flat_map(|it| it.extensions.iter().flatten())
+            .any(|it| dotted(&it.id) == OTHER_ISSUER)
+        {
+            return Err("a list that revokes for another authority is not supported".into());
+        }
+        Ok(Self { issuer, serials: entries.iter().map(|it| it.serial.value().to_vec()).collect() })
+    }
+
+    fn decode(der: &[u8]) -> der::Result<(Name, Vec<Revoked>)> {
+        // Its other fields are a number, times, and extensions with a tag of their own.
+        let mut parts: Vec<Any> = Signed::from_der(der)?.body.decode_as()?;
+        parts.retain(|it| it.tag() == Tag::Sequence);
+        let (issuer, entries) = match &parts[..] {
+            [_algorithm, issuer] => (issuer, Vec::new()),
+            [_algorithm, issuer, entries] => (issuer, entries.decode_as()?),
+            _ => return Err(Tag::Sequence.value_error().into()),
+        };
+        Ok((Name::new(&x509_cert::name::Name::from_der(&issuer.to_der()?)?)?, entries))
+    }
+
+    pub(super) fn revokes(&self, it: &Certificate) -> bool {
+        self.issuer == it.issuer && self.serials.contains(it.body.serial.value())
     }
 }
 

@@ -10,7 +10,7 @@ use der::asn1::Any;
 use rustls::CertificateError as Kind;
 use rustls::pki_types::UnixTime;
 
-use super::certificate::{Certificate, dotted};
+use super::certificate::{Certificate, RevocationList, dotted};
 use super::names;
 
 /// The greatest number of certificates in a chain, with its leaf and its root.
@@ -56,6 +56,7 @@ fn refusal(kind: Kind, why: impl Into<String>) -> Refusal {
 #[derive(Debug)]
 pub(super) struct Authorities {
     listed: Vec<Certificate>,
+    revoked: Vec<RevocationList>,
     /// Where they come from, for errors.
     source: String,
     /// What the files have that has no effect.
@@ -68,6 +69,7 @@ impl Authorities {
     /// `warnings` names the parts of the files that were skipped.
     pub(super) fn new(
         listed: Vec<Certificate>,
+        revoked: Vec<RevocationList>,
         source: String,
         warnings: Vec<String>,
     ) -> Result<Self, String> {
@@ -75,7 +77,7 @@ impl Authorities {
             let reason = warnings.first().map_or(String::new(), |first| format!(" ({first})"));
             return Err(format!("{source}: there is no valid certificate{reason}"));
         }
-        let mut all = Self { listed, source, note: warnings.first().cloned(), warnings };
+        let mut all = Self { listed, revoked, source, note: warnings.first().cloned(), warnings };
         for it in &all.listed {
             let link = || match first_issuer(&all.listed, it, UnixTime::now()) {
                 _ if is_root(it) => None,
@@ -139,6 +141,9 @@ impl Authorities {
                     false => self.unknown_issuer(leaf),
                 });
             }
+        }
+        if let Some(i) = chain.iter().position(|it| self.revoked.iter().any(|list| list.revokes(it))) {
+            return Err(at(i, refusal(Kind::Revoked, format!("is revoked by a list in {}", self.source))));
         }
         (0..chain.len()).try_for_each(|i| check_link(&chain, i, role, now).map_err(|it| at(i, it)))
     }

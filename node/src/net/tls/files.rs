@@ -6,10 +6,11 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use memchr::memmem;
 use rustls::pki_types::UnixTime;
 use rustls::sign::{CertifiedKey, SigningKey, SingleCertAndKey};
 
-use super::certificate::Certificate;
+use super::certificate::{Certificate, RevocationList};
 use super::chain::{Authorities, Refusal, Role};
 use super::pem;
 
@@ -51,8 +52,11 @@ impl Identity {
     }
 
     fn parse((name, text): (&str, &[u8]), (key_name, key): (&str, &[u8])) -> Result<Self, String> {
-        let mut warnings = Vec::new();
-        let mut all = certificates(name, text, &mut warnings)?.into_iter();
+        let (mut warnings, mut revoked) = (Vec::new(), Vec::new());
+        let mut all = certificates(name, text, &mut warnings, &mut revoked)?.into_iter();
+        if !revoked.is_empty() {
+            return Err(format!("{name}: move the list of revoked certificates to the CA file"));
+        }
         let leaf = all.next().ok_or_else(|| warnings[0].clone())?;
         let why = leaf.outdated(UnixTime::now()).or_else(|| leaf.unsupported_key());
         if let Some(why) = why {
@@ -101,15 +105,15 @@ pub(super) fn authorities(
     file: Option<Named<'_>>,
     dir: Option<Named<'_>>,
 ) -> Result<Arc<Authorities>, String> {
-    let (mut all, mut warnings) = (Vec::new(), Vec::new());
+    let (mut all, mut warnings, mut revoked) = (Vec::new(), Vec::new(), Vec::new());
     if let Some(file) = file {
-        all = certificates(&label(file), &read(file)?, &mut warnings)?;
+        all = certificates(&label(file), &read(file)?, &mut warnings, &mut revoked)?;
     }
     if let Some(dir) = dir {
-        add_directory(dir, &mut all, &mut warnings)?;
+        add_directory(dir, &mut all, &mut warnings, &mut revoked)?;
     }
     let source: Vec<String> = [file, dir].into_iter().flatten().map(label).collect();
-    Authorities::new(all, source.join(" or "), warnings).map(Arc::new)
+    Authorities::new(all, revoked, source.join(" or "), warnings).map(Arc::new)
 }
 
 /// Reads the authorities of the system, or those that `SSL_CERT_FILE` names.
@@ -127,9 +131,9 @@ pub(super) fn authorities_of_system() -> Result<Arc<Authorities>, String> {
 /// # Errors
 /// If a file cannot be used, or if the authorities refuse a client with this certificate.
 pub fn judge_files(authorities: &[u8], certificate: &[u8], key: &[u8]) -> Result<Vec<String>, String> {
-    let mut warnings = Vec::new();
-    let listed = certificates("authorities", authorities, &mut warnings)?;
-    let trusted = Authorities::new(listed, "authorities".into(), warnings)?;
+    let (mut warnings, mut revoked) = (Vec::new(), Vec::new());
+    let listed = certificates("authorities", authorities, &mut warnings, &mut revoked)?;
+    let trusted = Authorities::new(listed, revoked, "authorities".into(), warnings)?;
     let identity = Identity::parse(("certificate", certificate), ("key", key))?;
     identity.check(&trusted, Role::Client).map_err(|it| it.why)?;
     Ok([trusted.warnings, identity.warnings].concat())
@@ -137,10 +141,12 @@ pub fn judge_files(authorities: &[u8], certificate: &[u8], key: &[u8]) -> Result
 
 /// Like OpenSSL, this trusts only a file that is named after the hash of its subject: `5ed36f99.0`,
 /// then `5ed36f99.1`, up to the first gap. It does not look for a subject that `all` has already.
+/// A list of revoked certificates counts under any name.
 fn add_directory(
     dir: Named<'_>,
     all: &mut Vec<Certificate>,
     warnings: &mut Vec<String>,
+    revoked: &mut Vec<RevocationList>,
 ) -> Result<(), String> {
     let paths = fs::read_dir(dir.1).and_then(|entries| entries.map(|it| Ok(it?.path())).collect());
     let paths: BTreeSet<PathBuf> = paths.map_err(|e| format!("{}: {e}", label(dir)))?;
@@ -148,7 +154,7 @@ fn add_directory(
     for stem in paths.iter().filter_map(|path| hashed_stem(path)) {
         for path in (0..paths.len()).map(|n| dir.1.join(format!("{stem}.{n}"))).take_while(|it| it.exists()) {
             let name = label((dir.0, &path));
-            let found = certificates(&name, &read((dir.0, &path))?, warnings)?;
+            let found = certificates(&name, &read((dir.0, &path))?, warnings, &mut Vec::new())?;
             if found.is_empty() {
                 break;
             }
@@ -165,8 +171,7 @@ fn add_directory(
         return Err(format!("{name}: give the certificate {it} a file of its own, and run `openssl rehash`"));
     }
     for path in &paths {
-        let (found, _) = read((dir.0, path)).and_then(|text| pem::certificates(&text)).unwrap_or_default();
-        let why = match found.into_iter().find(is_left_out) {
+        let why = match any_file((dir.0, path), revoked)?.into_iter().find(is_left_out) {
             Some(it) if all[..of_file].iter().any(|listed| listed.subject == it.subject) => {
                 "the file is skipped, because the CA file has an authority of its name: add it there"
             }
@@ -179,16 +184,38 @@ fn add_directory(
     Ok(())
 }
 
+/// Returns the certificates of any file of a directory, and adds its lists to `revoked`. The file may be
+/// damaged, unless it is meant to revoke certificates.
+fn any_file(file: Named<'_>, revoked: &mut Vec<RevocationList>) -> Result<Vec<Certificate>, String> {
+    let ending = file.1.extension().and_then(|it| it.to_str()).unwrap_or_default();
+    let is_list = ending == "crl" || ending.strip_prefix('r').is_some_and(|it| it.parse::<u32>().is_ok());
+    let text = read(file).or_else(|why| if is_list { Err(why) } else { Ok(Vec::new()) })?;
+    let named = |why| format!("{}: {why}", label(file));
+    let has_section = memmem::find(&text, b"X509 CRL").is_some();
+    if is_list && !has_section {
+        revoked.push(RevocationList::parse(&text).map_err(named)?);
+    }
+    match pem::certificates(&text, revoked) {
+        Err(why) if has_section => Err(named(why)),
+        found => Ok(found.unwrap_or_default().0),
+    }
+}
+
 fn hashed_stem(path: &Path) -> Option<&str> {
     let stem = path.file_name()?.to_str()?.strip_suffix(".0")?;
     (stem.len() == 8 && u32::from_str_radix(stem, 16).is_ok()).then_some(stem)
 }
 
 /// Returns the certificates of a file, and adds a warning for each other section. There is at least
-/// one certificate or one warning.
-fn certificates(name: &str, text: &[u8], warnings: &mut Vec<String>) -> Result<Vec<Certificate>, String> {
-    let (all, skipped) = pem::certificates(text).map_err(|why| format!("{name}: {why}"))?;
-    if all.is_empty() && skipped.is_empty() {
+/// one certificate, one warning or one list in `revoked`.
+fn certificates(
+    name: &str,
+    text: &[u8],
+    warnings: &mut Vec<String>,
+    revoked: &mut Vec<RevocationList>,
+) -> Result<Vec<Certificate>, String> {
+    let (all, skipped) = pem::certificates(text, revoked).map_err(|why| format!("{name}: {why}"))?;
+    if all.is_empty() && skipped.is_empty() && revoked.is_empty() {
         return Err(format!("{name}: the file has no certificate in the format PEM"));
     }
     warnings.extend(skipped.iter().map(|why| format!("{name}: {why}")));

@@ -13,17 +13,20 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::SigningKey;
 
-use super::certificate::Certificate;
+use super::certificate::{Certificate, RevocationList};
 
 const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
-/// The labels beside those of certificates whose content OpenSSL decodes in a CA file.
-const DECODED: [&str; 5] =
-    ["X509 CRL", "PRIVATE KEY", "RSA PRIVATE KEY", "EC PRIVATE KEY", "DSA PRIVATE KEY"];
+/// The labels of the keys whose content OpenSSL decodes in a CA file.
+const DECODED: [&str; 4] = ["PRIVATE KEY", "RSA PRIVATE KEY", "EC PRIVATE KEY", "DSA PRIVATE KEY"];
 
 /// Returns the certificates of a text, and a warning for each section that OpenSSL passes over. Keys
-/// and their parameters need none. As in OpenSSL, one damaged section is an error.
-pub(super) fn certificates(text: &[u8]) -> Result<(Vec<Certificate>, Vec<String>), String> {
+/// and their parameters need none. As in OpenSSL, one damaged section is an error. It adds the lists of
+/// revoked certificates to `revoked`.
+pub(super) fn certificates(
+    text: &[u8],
+    revoked: &mut Vec<RevocationList>,
+) -> Result<(Vec<Certificate>, Vec<String>), String> {
     let text = String::from_utf8_lossy(text);
     let mut lines = (1..).zip(text.lines().map(|line| line.trim_end_matches(|it| it <= ' ')));
     let (mut all, mut warnings) = (Vec::new(), Vec::new());
@@ -36,6 +39,11 @@ pub(super) fn certificates(text: &[u8]) -> Result<(Vec<Certificate>, Vec<String>
         let mut skip =
             |why: &str| warnings.push(format!("{why}, so the section at line {number} is skipped"));
         let Some(label) = label else {
+            if line.contains("END X509 CRL") {
+                return Err(format!(
+                    "the list of revoked certificates that ends at line {number} has no BEGIN line"
+                ));
+            }
             if line.contains("-----END ") {
                 skip("a section has no BEGIN line, or other characters in that line");
             }
@@ -47,7 +55,7 @@ pub(super) fn certificates(text: &[u8]) -> Result<(Vec<Certificate>, Vec<String>
         match label {
             "CERTIFICATE" | "X509 CERTIFICATE" => all.push(Certificate::parse(&der).map_err(malformed)?),
             "TRUSTED CERTIFICATE" => all.push(Certificate::parse_trusted(&der).map_err(malformed)?),
-            "X509 CRL" => skip("a list of revoked certificates has no effect"),
+            "X509 CRL" => revoked.push(RevocationList::parse(&der).map_err(|why| damaged(&why))?),
             _ if label.ends_with(" KEY") || label.ends_with("PARAMETERS") => {}
             _ => skip(&format!("{:?} is not a certificate", label.chars().take(40).collect::<String>())),
         }
@@ -86,7 +94,7 @@ fn content<'a>(label: &str, mut lines: impl Iterator<Item = &'a str>) -> Result<
     let der = der.filter(|der| !der.is_empty() && der.len().div_ceil(3) * 4 == digits.len());
     let der = der.ok_or("a section is not in base64")?;
     if DECODED.contains(&label) && !is_encrypted && Vec::<Any>::from_der(&der).is_err() {
-        return Err("a key or a list of revoked certificates is malformed");
+        return Err("a key is malformed");
     }
     Ok(der.to_vec())
 }
