@@ -142,6 +142,8 @@ fn clients_see_roles_offsets_and_refusals() {
     assert_eq!(ours.run("WAIT 1 0"), ":1");
     assert_eq!(replica.run("GET k"), "\"v\"");
     assert_eq!(ours.run("WAIT 2 10"), ":1", "there is no second one");
+    let script = "EVAL redis.call('incr','waited')redis.call('del','waited')return(redis.call('wait',1,0)) 0";
+    assert_eq!(ours.run(script), ":0", "no replica can have the writes of a running script");
     assert_eq!(replica.run("SET k w"), "-READONLY You can't write against a read only replica.");
     assert!(replica.run("WAIT 0 0").starts_with("-ERR WAIT cannot be used with replica instances."));
     assert_eq!(ours.run("PUBLISH news today"), ":0");

@@ -324,6 +324,7 @@ fn wait(call: &mut Call<'_>) {
     let in_transaction = call.session().multi.is_some() || call.session().in_exec;
     // A transaction does not wait, and its writes are not in the stream yet.
     let offset = match in_transaction {
+        true if call.control.turn_has_written() => i64::MAX,
         true => call.control.replication_offset(),
         false => call.server().last_write(client),
     };
