@@ -109,7 +109,11 @@ impl Server<'_> {
         let mark = reply.mark();
         dispatch(self, client, &mut reply, request);
         let refused = match reply.since(mark).split_first() {
-            Some((b'-', text)) => Err(String::from_utf8_lossy(text).trim_end().to_owned()),
+            Some((b'-', text)) => {
+                // The error of an unknown command goes on with keys and values, which no log may show.
+                let end = memchr::memmem::find(text, b", with args").unwrap_or(text.len());
+                Err(String::from_utf8_lossy(&text[..end]).trim_end().to_owned())
+            }
             _ => Ok(()),
         };
         reply.truncate(mark);

@@ -127,10 +127,8 @@ impl Server<'_> {
         if is_harmless || unapplied.reason.is_some() {
             return;
         }
-        // The error of an unknown command goes on with keys and values.
-        let end = memchr::memmem::find(why, b", with args").unwrap_or(why.len());
         let name = request[0][..request[0].len().min(64)].to_ascii_uppercase();
-        unapplied.reason = Some(one_line(&[&name[..], b": ", why[..end].trim_ascii_end()].concat()));
+        unapplied.reason = Some(one_line(&[&name[..], b": ", why.trim_ascii_end()].concat()));
         unapplied.file = Record::Due;
         self.control.replication.incomplete_error().inspect(|text| {
             self.control.log.warning(&format!("{text}. Until then it confirms nothing, and is not promoted"));

@@ -310,3 +310,13 @@ fn an_expired_key_serves_no_waiting_client_and_is_deleted() {
         assert_eq!(node.line(line), writes, "{line}");
     }
 }
+
+/// The error goes to the log, which more people read than the data.
+#[test]
+fn the_error_of_a_repeated_request_has_none_of_its_arguments() {
+    let mut node = Node::new(&[]);
+    let mut server = node.engine.server();
+    let (repeater, request) =
+        (server.register_repeater("master".into()), OwnedArgs::new(["ARSET", "key", "0", "secret"]));
+    assert_eq!(server.repeat(repeater, request.args()), Err("ERR unknown command 'ARSET'".into()));
+}
