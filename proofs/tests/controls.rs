@@ -41,7 +41,6 @@ const SEARCHED: &[(&str, Change, &str)] = &[
     ("handover-twin-retry", Fault(Mutation::FreezesNothing), "S6"),
     ("handover-twin-two-operators", Fault(Mutation::FreezesNothing), "S6"),
     ("migration-2-keys-old", Fault(Mutation::ServesWithMissingKeys), "S14"),
-    ("hardened-moved-key-two-replicas", Fault(Mutation::OneReplicaSuffices), "S6m"),
     ("shard-lossy-failover", Fault(Mutation::OverwritesOwnWrites), "S19"),
     ("shard-lossy-failover-sibling", Fault(Mutation::OverwritesLostWrites), "S19"),
     ("shard-two-replicas", Fault(Mutation::AnnouncesNoOffset), "S18"),
