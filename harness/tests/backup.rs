@@ -129,6 +129,13 @@ fn idempotent_producers_are_left_out_only_with_consent() -> io::Result<()> {
     };
     node.ask("XADD stream * idmp field")?;
     let harmless = copy_of_log()?;
+    let harmless_dump = saved(&cluster)?;
+    node.ask("XCFGSET stream IDMP-DURATION 3600")?;
+    for directory in [saved(&cluster)?, copy_of_log()?] {
+        node.ask("FLUSHALL")?;
+        refused(&["restore", &address, name(directory.path())], "Add --skip-producers");
+    }
+    done(&["restore", &address, name(harmless_dump.path())])?;
     node.ask("XADD stream IDMP producer 1 * f v")?;
     let (dump, requests) = (saved(&cluster)?, copy_of_log()?);
     node.ask("BGREWRITEAOF")?;

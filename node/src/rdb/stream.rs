@@ -11,6 +11,9 @@ use super::load::Part;
 use super::read::{ELEMENT, Reader};
 use crate::data::{Stream, StreamBuilder, StreamId, StreamPart};
 
+/// For how many seconds Redis remembers the messages of a producer by default, and how many of them.
+const PRODUCER_DEFAULTS: [u64; 2] = [100, 100];
+
 /// What the entries of a run are.
 #[derive(Clone, Copy, Debug)]
 enum Run {
@@ -53,7 +56,7 @@ pub(super) struct StreamReader {
     groups: u64,
     /// How many producers are not read yet.
     producers: u64,
-    /// Whether the stream remembers messages of idempotent producers.
+    /// Whether the stream remembers messages of idempotent producers, or has settings of its own for them.
     pub(super) has_producers: bool,
 }
 
@@ -147,7 +150,8 @@ impl StreamReader {
                     self.builder.release(reader.id()?)?;
                 }
                 Run::Producers => {
-                    reader.skip_numbers(2)?;
+                    self.has_producers =
+                        [reader.plain_length()?, reader.plain_length()?] != PRODUCER_DEFAULTS;
                     self.producers = reader.plain_length()?;
                 }
                 Run::Producer => {

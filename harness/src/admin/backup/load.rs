@@ -81,7 +81,9 @@ fn names_producer(part: &Path) -> bool {
         let is_id = |word: &[u8]| word.first().is_some_and(u8::is_ascii_digit) && word.contains(&b'-');
         let mut options = request.iter().skip(2).take_while(|word| !is_id(word));
         let is_idmp = |word: &[u8]| word.get(..4).is_some_and(|it| it.eq_ignore_ascii_case(b"idmp"));
-        is_found = request.is(0, "xidmprecord") || request.is(0, "xadd") && options.any(is_idmp);
+        is_found = request.is(0, "xidmprecord")
+            || request.is(0, "xcfgset")
+            || request.is(0, "xadd") && options.any(is_idmp);
         (!is_found).then_some(())
     });
     is_found
