@@ -100,13 +100,12 @@ impl Journal {
         self.write(directory, EXTENSION)
     }
 
-    /// Like [`Self::save`] without an fsync, which can take longer than the MIGRATE of a batch.
+    /// Like [`Self::save`], for the values of a batch that has not left yet.
     pub(super) fn save_early(&mut self, directory: &Path) -> io::Result<()> {
         self.write(directory, EARLY)
     }
 
     fn write(&mut self, directory: &Path, extension: &str) -> io::Result<()> {
-        let syncs = extension != EARLY;
         std::fs::create_dir_all(directory)?;
         let mut file = tempfile::NamedTempFile::new_in(directory)?;
         let (magic, bytes) = match self.database {
@@ -115,14 +114,12 @@ impl Journal {
         };
         file.write_all(magic)?;
         file.write_all(&bytes.map_err(io::Error::other)?)?;
-        if syncs {
-            file.as_file().sync_all()?;
-        }
+        file.as_file().sync_all()?;
         let name = format!("slot-{}-{}-{}.{extension}", self.slot, now_ms(), std::process::id());
         let path = self.file.clone().unwrap_or_else(|| directory.join(name));
         file.persist(&path)?;
         self.file = Some(path);
-        if syncs { File::open(directory)?.sync_all() } else { Ok(()) }
+        File::open(directory)?.sync_all()
     }
 
     /// Moves the keys to a file that is [restored only on request](super::kept).
