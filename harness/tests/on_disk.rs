@@ -66,7 +66,7 @@ const WORLDS: [(&str, usize); 8] = [
     ("migration-stuck", 2_471),
     ("power-loss-after-takeover", 8_635),
     ("fd-5-pause", 4_207),
-    ("shard-restart-power", 3_311),
+    ("shard-restart-power", 2_003),
     ("atomic-valkey-crossing", 2_976),
     ("handover-same-slot", 3_237),
     ("failover-demoted-voter", 1_876),

@@ -367,6 +367,9 @@ fn wait_until_rewritten(cluster: &Cluster, node: usize) -> io::Result<()> {
 fn a_master_waits_for_a_replica_that_loads_its_files() -> io::Result<()> {
     let (mut cluster, replica) = with_old_backup(&slotproof(), &APPEND_ONLY)?;
     wait_until_rewritten(&cluster, replica)?;
+    // Only the keys of a base are delayed.
+    cluster.nodes[replica].ask("BGREWRITEAOF")?;
+    wait_until_rewritten(&cluster, replica)?;
     cluster.nodes[replica].set("key-load-delay", "1000000")?;
     cluster.nodes[replica].restart()?;
     cluster.nodes[0].restart()?;

@@ -104,7 +104,7 @@ fn a_replaced_master_keeps_the_writes_that_its_successor_lacks() -> io::Result<(
     spare.form(1)?;
     let kept = tempfile::tempdir()?;
     fs::copy(cluster.nodes[0].dir.join(&names[0]), kept.path().join("dump.rdb"))?;
-    done(&["restore", &spare.nodes[0].address(), &kept.path().to_string_lossy(), "--yes"])?;
+    done(&["restore", &spare.nodes[0].address(), &kept.path().to_string_lossy(), "--ranges", "0-5460"])?;
     all_have(&spare, "lost")
 }
 
