@@ -254,7 +254,7 @@ fn a_comparison_shows_the_rules_that_refuse_the_move() -> io::Result<()> {
 #[test]
 #[ignore = "slow"]
 fn the_table_of_worlds_agrees_with_the_tool() -> io::Result<()> {
-    let (page, mut used) = (include_str!("../manual/reference/worlds.md"), BTreeSet::new());
+    let (page, mut used) = (include_str!("../../proofs/results/worlds.md"), BTreeSet::new());
     for world in
         ["abort-during-ask", "hardened-late-claim", "hardened-old-import", "handover-chain", "valkey-no-one"]
     {

@@ -104,7 +104,7 @@ fn a_byte_order_mark_and_the_ends_of_lines_change_nothing() {
     let world = Scenario::built_in_text("abort-during-ask").unwrap();
     let (status, found) = run(&["check", &written(dir.path(), "w.toml", saved(world))]);
     assert_eq!(status, 0, "{found}");
-    for found in [&found, include_str!("../../docs/counterexamples/abort-during-ask/S6.txt")] {
+    for found in [&found, include_str!("../../proofs/counterexamples/abort-during-ask/S6.txt")] {
         let (status, text) = run(&["replay", &written(dir.path(), "c.txt", saved(found))]);
         assert_eq!(status, 0, "{text}");
     }

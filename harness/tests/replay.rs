@@ -27,7 +27,7 @@ const STORIES: [&str; 10] = [
 ];
 
 fn file(story: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../docs/counterexamples/{story}.txt"))
+    Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../proofs/counterexamples/{story}.txt"))
 }
 
 fn setup(server: Option<Program>, rules: Option<&str>) -> Setup {

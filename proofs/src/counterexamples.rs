@@ -1,10 +1,10 @@
-//! The counterexamples in `docs/counterexamples`. There is one file for each violated property of
+//! The counterexamples in `proofs/counterexamples`. There is one file for each violated property of
 //! each world in the ledger. So after a change of a rule, a diff shows which counterexamples have
 //! changed, and how. Those of seeded faults are in another folder: see [`crate::seeded`].
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use slotproof_model::check::meanings::{property_as_subject, violation_in_words};
 use slotproof_model::check::retrace::version_line;
@@ -17,8 +17,8 @@ use crate::{Explored, Row, built_in};
 /// writes those of large worlds too.
 pub const COMMAND: &str = "SLOTPROOF_WRITE_TABLES=1 cargo test -p slotproof-proofs ledger";
 
-fn docs() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs")
+fn proofs() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
 /// The text of a counterexample's file.
@@ -55,10 +55,10 @@ pub fn compare(e: &Explored, findings: &Findings) {
     }
 }
 
-/// Compares a file with its right text. `file` is its path from `docs`, and `command` writes it
+/// Compares a file with its right text. `file` is its path from `proofs`, and `command` writes it
 /// again.
 pub(crate) fn compare_file(file: &str, new: &str, command: &str) {
-    let path = docs().join(file);
+    let path = proofs().join(file);
     if fs::read_to_string(&path).is_ok_and(|old| old == new) {
         return;
     }
@@ -67,7 +67,7 @@ pub(crate) fn compare_file(file: &str, new: &str, command: &str) {
         return fs::write(&path, new).expect("the file can be written");
     }
     panic!(
-        "docs/{file} is not what the rules lead to; write it again with\n    {command}\nit should read\n{new}"
+        "proofs/{file} is not what the rules lead to; write it again with\n    {command}\nit should read\n{new}"
     );
 }
 
@@ -82,9 +82,9 @@ pub fn compare_names(rows: &[Row]) {
 }
 
 /// Compares the files in the folders of worlds with their right paths. `place` is the path from
-/// `docs` to these folders.
+/// `proofs` to these folders.
 pub(crate) fn compare_list(place: &str, wanted: &BTreeSet<String>, command: &str) {
-    let folder = docs().join(place);
+    let folder = proofs().join(place);
     let mut found = BTreeSet::new();
     for world in fs::read_dir(&folder).expect("a folder").map(|e| e.expect("an entry").path()) {
         if !world.is_dir() {
@@ -103,17 +103,17 @@ pub(crate) fn compare_list(place: &str, wanted: &BTreeSet<String>, command: &str
     let stale: Vec<&String> = found.difference(wanted).collect();
     assert!(
         is_writing() || missing.is_empty() && stale.is_empty(),
-        "docs/{place} lacks {missing:?}, and has {stale:?} for nothing; write it again with\n    {command}"
+        "proofs/{place} lacks {missing:?}, and has {stale:?} for nothing; write it again with\n    {command}"
     );
 }
 
-/// Returns the links of a page in `docs` to counterexamples and to worlds with seeded faults that do
+/// Returns the links of a page to counterexamples and to worlds with seeded faults that do
 /// not exist.
 pub fn broken_links(page: &str) -> Vec<&str> {
     let links = page.split("](").skip(1).filter_map(|rest| rest.split(')').next());
     let is_ours = |path: &&str| path.starts_with("counterexamples/") || path.starts_with("seeded-faults/");
-    let links = links.map(|path| path.trim_start_matches("../"));
-    links.filter(is_ours).filter(|path| !docs().join(path).exists()).collect()
+    let links = links.map(|path| path.trim_start_matches("../").trim_start_matches("proofs/"));
+    links.filter(is_ours).filter(|path| !proofs().join(path).exists()).collect()
 }
 
 /// Returns the violated properties of a row as the ledger writes them (`S6 13`), each with its
@@ -124,7 +124,7 @@ fn files(row: &Row) -> Vec<(&'static str, String)> {
 }
 
 /// Returns the violated properties of a row as links. `to` is the path from the page to
-/// `docs/counterexamples`.
+/// `proofs/counterexamples`.
 pub fn links(row: &Row, to: &str) -> String {
     let links = files(row).into_iter().map(|(violated, path)| format!("[{violated}]({to}{path})"));
     links.collect::<Vec<_>>().join(", ")

@@ -1,11 +1,12 @@
 //! Functions that the claims in `proofs/tests` share. They explore a scenario, write the tables in
-//! `docs/`, and check what must hold for any bytes that a node may receive.
+//! `docs/` and `proofs/results/`, and check what must hold for any bytes that a node may receive.
 
 pub mod bad_input;
 pub mod counterexamples;
 pub mod grid;
 pub mod mutants;
 pub mod pages;
+pub mod replays;
 pub mod rules;
 pub mod seeded;
 pub mod sets;

@@ -59,6 +59,15 @@ pub fn compare(page: &str, parts: &[(&str, String)]) {
     );
 }
 
+/// Compares a file that is generated as a whole with its right text. `file` is its path from the root
+/// of the workspace.
+///
+/// # Panics
+/// If they differ. With `SLOTPROOF_WRITE_TABLES` in the environment, the file is written instead.
+pub fn compare_whole(file: &str, text: &str) {
+    crate::counterexamples::compare_file(&format!("../{file}"), text, COMMAND);
+}
+
 /// Whether parts that differ are to be written, because `SLOTPROOF_WRITE_TABLES` is in the
 /// environment.
 pub fn is_writing() -> bool {
@@ -84,6 +93,12 @@ pub fn table<const N: usize>(columns: [&str; N], rows: impl IntoIterator<Item = 
     text.push_str(&format!("|{}\n", "---|".repeat(N)));
     text.extend(rows.into_iter().map(|row| line(row.map(|cell| cell.replace('|', "\\|")).into())));
     text
+}
+
+/// Returns a line of column names and a line for each record, with tabs between the fields.
+pub fn tsv<const N: usize>(columns: [&str; N], records: impl IntoIterator<Item = [String; N]>) -> String {
+    let lines = std::iter::once(columns.map(String::from)).chain(records);
+    lines.map(|fields| fields.join("\t") + "\n").collect()
 }
 
 /// Writes a number with commas between the thousands.

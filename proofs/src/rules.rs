@@ -55,7 +55,7 @@ pub const NOT_SHOWN: [(&str, &str); 10] = [
     ),
     (
         "set_config_epoch",
-        "the only known bug was fixed in Redis 3.0.0: the current epoch stayed behind ([H32](hazards.md#h32-set-config-epoch-leaves-the-current-epoch-behind)). \
+        "the only known bug was fixed in Redis 3.0.0: the current epoch stayed behind ([H32](../../docs/reference/hazards.md#h32-set-config-epoch-leaves-the-current-epoch-behind)). \
          The same test compares the answers with those of Redis",
     ),
 ];
@@ -157,7 +157,7 @@ fn with_counterexamples(world: &str, rows: &[Row]) -> String {
     format!("{}{links}", link(world))
 }
 
-/// Returns the name of a world as a link to its row in `docs/reference/worlds.md`.
+/// Returns the name of a world as a link to its row in `proofs/results/worlds.md`.
 fn link(world: &str) -> String {
     format!("[`{world}`](worlds.md#{world})")
 }
@@ -226,12 +226,15 @@ pub fn of_hardened() -> String {
         let (hazards, witness) = match switch.need {
             Some(Need::World { hazards, world, violated, .. }) => (
                 hazards.iter().map(hazard).collect(),
-                format!("[`{world}`](worlds.md#{world}): {}", failure_in_words(violated)),
+                format!(
+                    "[`{world}`](../../proofs/results/worlds.md#{world}): {}",
+                    failure_in_words(violated)
+                ),
             ),
             Some(Need::Speed { test, .. }) => (Vec::new(), format!("only speed: test `{test}`")),
             _ => panic!("{} has no evidence", switch.name),
         };
-        let name = format!("[`{0}`](rules.md#{0})", switch.name);
+        let name = format!("[`{0}`](../../proofs/results/rules.md#{0})", switch.name);
         [name, on_or_off(switch, &Rules::hardened()), switch.text().into(), hazards.join("<br>"), witness]
     };
     let differing: Vec<&Switch> = Rules::hardened().differences(Rules::redis_7_0()).collect();

@@ -1,4 +1,4 @@
-//! The worlds with a seeded fault in `docs/seeded-faults`. In each of them a rule of the protocol is
+//! The worlds with a seeded fault in `proofs/seeded-faults`. In each of them a rule of the protocol is
 //! broken on purpose, and a property is violated. `proofs/tests/faults.rs` explores them.
 
 use std::collections::BTreeSet;
@@ -18,7 +18,7 @@ pub const COMMAND: &str =
 /// A world with a seeded fault, and a property that the fault violates there.
 pub struct Caught {
     /// The name of the world, and of its folder. It begins with the name of the fault. The world to
-    /// which `docs/reference/rules.md` leads has exactly that name.
+    /// which `proofs/results/rules.md` leads has exactly that name.
     pub world: &'static str,
     /// The violated property.
     pub property: &'static str,
@@ -31,7 +31,7 @@ impl Caught {
     }
 
     fn file(&self) -> String {
-        read(&format!("docs/seeded-faults/{}/world.toml", self.world))
+        read(&format!("proofs/seeded-faults/{}/world.toml", self.world))
     }
 
     /// Reads the world, with its fault.
@@ -58,14 +58,14 @@ impl Caught {
         let new = format!(
             "The protocol does not do this. One of its rules is broken on purpose, to test the checker.\n\
              Seeded fault {fault}: {meaning}\n\
-             See it again: slotproof check docs/seeded-faults/{}/world.toml{limit}\n\n{}",
+             See it again: slotproof check proofs/seeded-faults/{}/world.toml{limit}\n\n{}",
             self.world,
             text(e, self.property)
         );
         compare_file(&format!("seeded-faults/{}/{}.txt", self.world, self.property), &new, COMMAND);
     }
 
-    /// Returns links to the world and to its counterexample, for a page in `docs`.
+    /// Returns links to the world and to its counterexample, for a page in `proofs/results`.
     pub(crate) fn links(&self) -> String {
         let file = self.file();
         let base = file.lines().find_map(|line| line.strip_prefix("like = \"")?.strip_suffix('"'));

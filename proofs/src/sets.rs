@@ -1,5 +1,5 @@
 //! What each built-in world violates under the sets of rules that it does not name. The results are
-//! in `proofs/by-rules.tsv`, from which `docs/reference/worlds.md` gets a column for each set.
+//! in `proofs/by-rules.tsv`, from which `proofs/results/worlds.md` gets a column for each set.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -8,7 +8,7 @@ use slotproof_model::check::meanings::{MEANINGS, property_in_words};
 use slotproof_model::check::scenario::{Class, Evidence, Expect, Scenario};
 
 use crate::counterexamples::links;
-use crate::pages::{grouped, table};
+use crate::pages::{grouped, table, tsv};
 use crate::{Row, built_in, sets};
 
 /// The folders of `model/scenarios`, and what their worlds are about.
@@ -101,18 +101,7 @@ pub fn in_full(rows: &[Row], further: &[Row], left: &[(&str, &str)]) -> String {
     let own = ["world", "about", "nodes", "events", "stale_headers", "states", "depth", "holds", "violated"];
     let columns: [&str; 13] = joined(own, [redis_7_0, redis_8, valkey, hardened]);
     let others = sets::read();
-    let line = |world: &World| {
-        let (name, evidence) = (world.row.0, world.scenario.best_evidence());
-        let under = |set: &str| match others.get(&(name.into(), set.into())) {
-            _ if set == world.scenario.rules => "own".into(),
-            _ if set == hardened && !has_own_rules(&world.scenario) => {
-                left.iter().find(|row| row.0 == name).map_or(sets::all_hold(evidence), |row| row.1).into()
-            }
-            Some(found) if has_files(world) => found.cell(evidence),
-            _ => String::new(),
-        };
-        joined::<_, 13>(line(world), [redis_7_0, redis_8, valkey, hardened].map(under))
-    };
+    let line = |world: &World| joined::<_, 13>(line(world), under_each_set(world, &others, left));
     let only_with_all = |world: &World| {
         let mut line = line(world);
         line[1].push_str(" (only with `--all`)");
@@ -131,12 +120,71 @@ pub fn in_full(rows: &[Row], further: &[Row], left: &[(&str, &str)]) -> String {
     text
 }
 
+/// Returns the file from which `slotproof explain` describes each world at the bound that it ships
+/// with. The arguments are those of [`in_full`].
+pub fn for_explain(rows: &[Row], further: &[Row], left: &[(&str, &str)]) -> String {
+    let [redis_7_0, redis_8, valkey, hardened] = Rules::SETS.try_into().expect("four sets");
+    let others = sets::read();
+    let record = |world: World| {
+        let (name, stale, states, depth, violated) = world.row;
+        let [a, b, c, d] = under_each_set(&world, &others, left);
+        let (nodes, events) = (world.scenario.nodes.len().to_string(), moves(&world.scenario));
+        [
+            name.into(),
+            nodes,
+            events,
+            stale.to_string(),
+            grouped(states),
+            depth.to_string(),
+            violated.into(),
+            a,
+            b,
+            c,
+            d,
+        ]
+    };
+    let all = worlds(&[rows, further].concat());
+    tsv(
+        [
+            "world",
+            "nodes",
+            "events",
+            "stale_headers",
+            "states",
+            "depth",
+            "violated",
+            redis_7_0,
+            redis_8,
+            valkey,
+            hardened,
+        ],
+        all.into_iter().filter(has_files).map(record),
+    )
+}
+
+/// Says what a world violates under each of [`Rules::SETS`].
+fn under_each_set(world: &World, others: &sets::Results, left: &[(&str, &str)]) -> [String; 4] {
+    let (name, evidence) = (world.row.0, world.scenario.best_evidence());
+    let sets: [&str; 4] = Rules::SETS.try_into().expect("four sets");
+    sets.map(|set| match others.get(&(name.into(), set.into())) {
+        _ if set == world.scenario.rules => "own".into(),
+        _ if set == "hardened" && !has_own_rules(&world.scenario) => {
+            left.iter().find(|row| row.0 == name).map_or(sets::all_hold(evidence), |row| row.1).into()
+        }
+        Some(found) if has_files(world) => found.cell(evidence),
+        _ => String::new(),
+    })
+}
+
 /// Lists the meanings of the codes in a table that is too wide to have them in its cells.
 fn legend(table: &str) -> String {
     let words = BTreeSet::from_iter(table.split(|c: char| !c.is_ascii_alphanumeric()));
     let used = MEANINGS.iter().filter(|(code, _)| words.contains(code));
     let items = Vec::from_iter(used.map(|(code, _)| format!("- {}\n", property_in_words(code))));
-    format!("The table names these [properties](properties.md) by their codes:\n\n{}", items.concat())
+    format!(
+        "The table names these [properties](../../docs/reference/properties.md) by their codes:\n\n{}",
+        items.concat()
+    )
 }
 
 fn joined<T, const N: usize>(first: [T; 9], second: [T; 4]) -> [T; N] {
@@ -144,7 +192,7 @@ fn joined<T, const N: usize>(first: [T; 9], second: [T; 4]) -> [T; N] {
     all.try_into().unwrap_or_else(|_| panic!("a row has {N} cells"))
 }
 
-/// Whether the counterexamples of a row are in `docs/counterexamples`. It has those of each world
+/// Whether the counterexamples of a row are in `proofs/counterexamples`. It has those of each world
 /// at the world's own bound.
 fn has_files(world: &World) -> bool {
     world.row.1 == world.scenario.stale_headers
@@ -174,7 +222,7 @@ fn line(world: &World) -> [String; 9] {
         rules => format!("{} (rules: `{rules}`)", s.about),
     };
     [
-        // The anchor is the target of links in docs/reference/rules.md.
+        // The anchor is the target of links in proofs/results/rules.md.
         format!(
             "`{name}` <a id=\"{name}\"></a> ([file](../../model/scenarios/{}/{name}.toml))",
             folder_of(name)

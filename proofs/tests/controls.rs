@@ -56,7 +56,7 @@ fn survivors() -> Vec<Scenario> {
     let targets = manual.split("[survives](").skip(1).filter_map(|rest| rest.split(')').next());
     let praised = Vec::from_iter(targets.filter_map(|target| Some(target.split_once("worlds.md#")?.1)));
     let survives = |s: &Scenario| {
-        let link = format!("(worlds.md#{})", s.name);
+        let link = format!("/worlds.md#{})", s.name);
         let has_number = s.about.as_bytes().windows(2).any(|it| it[0] == b'H' && it[1].is_ascii_digit());
         let shows_it = s.expect.values().any(|it| *it == Expect::Violated)
             || s.never.iter().any(|it| it.expect.0 == Expect::Violated)

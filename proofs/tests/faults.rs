@@ -1,7 +1,7 @@
 //! Claim: every property can fail. For each one a seeded fault, which is a broken rule inside the
 //! step, is caught. Most tests also check that the property holds in that world without the fault.
 //!
-//! Each world is a file in `docs/seeded-faults`, with its counterexample next to it.
+//! Each world is a file in `proofs/seeded-faults`, with its counterexample next to it.
 
 use std::sync::Arc;
 
@@ -226,7 +226,7 @@ fn each_seeded_fault_has_its_files() {
 }
 
 /// Checks that the abstractions of a world with five voters do not hide a violation. Exchangeable
-/// nodes change their names within a counterexample, so it is not in `docs`.
+/// nodes change their names within a counterexample, so it is not stored.
 fn with_five_voters(mut scenario: Scenario, fault: Mutation, property: &str) {
     scenario.mutation = Some(fault);
     differs(scenario, property);

@@ -1,7 +1,7 @@
 //! Claim: the promises of the protocol hold in each world of the grid and in each situation, under the rules
 //! of the node. Under those of Redis 8.8 and Valkey 9.1 only known hazards break them.
 //!
-//! `docs/reference/grid.md` has the exact number of states of each world, and marks the samples.
+//! `proofs/results/grid.md` has the exact number of states of each world, and marks the samples.
 
 use slotproof_model::check::scenario::Scenario;
 use slotproof_proofs::grid::{Cell, cells};
@@ -44,7 +44,7 @@ fn compare(table: &str, rules: &str, shapes: [&str; 4]) {
         [format!("`{}`", row[0].fault()), a, b, c, d]
     });
     let [a, b, c, d] = shapes;
-    pages::compare("docs/reference/grid.md", &[(table, pages::table(["fault", a, b, c, d], rows))]);
+    pages::compare("proofs/results/grid.md", &[(table, pages::table(["fault", a, b, c, d], rows))]);
 }
 
 macro_rules! grid {
@@ -74,10 +74,10 @@ fn tables_of_situations() {
     let rows = situations::names().into_iter().map(|name| {
         let [a, b, c] =
             slotproof_proofs::grid::RULES.map(|rules| result(situations::scenario(rules, &name), &[]));
-        [format!("[{name}](../../proofs/situations/{name}.toml)"), a, b, c]
+        [format!("[{name}](../situations/{name}.toml)"), a, b, c]
     });
     let table = pages::table(["situation", "Slotproof", "Redis 8.8", "Valkey 9.1"], rows);
-    pages::compare("docs/reference/grid.md", &[("situations", table)]);
+    pages::compare("proofs/results/grid.md", &[("situations", table)]);
 }
 
 #[test]

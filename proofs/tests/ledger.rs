@@ -623,7 +623,7 @@ fn compare((name, stale, states, depth, violated): Row) {
 }
 
 #[test]
-fn each_violated_property_has_its_counterexample_in_docs() {
+fn each_violated_property_has_its_stored_counterexample() {
     counterexamples::compare_names(&at_own_bounds());
 }
 
@@ -633,11 +633,15 @@ fn links_to_counterexamples_lead_somewhere() {
         counterexamples::broken_links("see [a](counterexamples/no-such-world) and [b](x.md)"),
         ["counterexamples/no-such-world"]
     );
-    for page in
-        ["reference/hazards", "check/findings", "design/hardened", "reference/worlds", "reference/rules"]
-    {
-        let text = pages::read(&format!("docs/{page}.md"));
-        assert_eq!(counterexamples::broken_links(&text), [""; 0], "docs/{page}.md");
+    for page in [
+        "docs/reference/hazards",
+        "docs/check/findings",
+        "docs/design/hardened",
+        "proofs/results/worlds",
+        "proofs/results/rules",
+    ] {
+        let text = pages::read(&format!("{page}.md"));
+        assert_eq!(counterexamples::broken_links(&text), [""; 0], "{page}.md");
     }
 }
 
@@ -707,11 +711,13 @@ fn tables_of_worlds_are_current() {
     pages::compare("docs/check/scenarios.md", &[("classes", worlds::options_by_class())]);
     let legend = format!("```\n{LEGEND}\n```");
     let parts = [("legend", legend), ("index", counterexamples::index(&at_own_bounds()))];
-    pages::compare("docs/counterexamples/README.md", &parts);
-    pages::compare("docs/seeded-faults/README.md", &[("index", seeded::index(CAUGHT))]);
+    pages::compare("proofs/counterexamples/README.md", &parts);
+    pages::compare("proofs/seeded-faults/README.md", &[("index", seeded::index(CAUGHT))]);
     let parts = [("rules", rules::in_full(LEDGER, CAUGHT)), ("switches", rules::of_switches())];
-    pages::compare("docs/reference/rules.md", &parts);
-    pages::compare("docs/reference/worlds.md", &[("worlds", worlds::in_full(LEDGER, FURTHER, LEFT))]);
+    pages::compare("proofs/results/rules.md", &parts);
+    pages::compare("proofs/results/worlds.md", &[("worlds", worlds::in_full(LEDGER, FURTHER, LEFT))]);
+    pages::compare_whole("harness/src/cli/explain/searches.tsv", &worlds::for_explain(LEDGER, FURTHER, LEFT));
+    pages::compare_whole("harness/src/cli/explain/replays.tsv", &slotproof_proofs::replays::for_reports());
 }
 
 /// The properties that are violated with the hardened rules too.

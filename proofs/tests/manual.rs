@@ -5,22 +5,6 @@ use std::path::{Path, PathBuf};
 
 use crate::files_below;
 
-/// Released commands print these pages as `docs/NAME.md`, so a symbolic link stays there.
-const NAMED_BY_RELEASES: [&str; 12] = [
-    "check/findings.md",
-    "check/own-rule.md",
-    "check/scenarios.md",
-    "design/handover.md",
-    "design/hardened.md",
-    "operate/operating.md",
-    "reference/hazards.md",
-    "reference/properties.md",
-    "reference/rules.md",
-    "server/upgrading.md",
-    "start/glossary.md",
-    "start/tutorial.md",
-];
-
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
@@ -29,11 +13,8 @@ fn read(page: &Path) -> String {
     read_to_string(page).unwrap_or_else(|error| panic!("{}: {error}", page.display()))
 }
 
-/// Returns the pages below `docs`. A symbolic link is only another name of a page.
 fn pages() -> Vec<PathBuf> {
-    let mut pages = files_below(&root().join("docs"), "md");
-    pages.retain(|page| !page.is_symlink());
-    pages
+    files_below(&root().join("docs"), "md")
 }
 
 /// Returns the lines of a page that are not in a block of code.
@@ -64,17 +45,19 @@ fn has_anchor(page: &str, anchor: &str) -> bool {
 fn links_lead_somewhere() {
     let mut pages = pages();
     pages.extend(
-        ["README", "ARCHITECTURE", "CONTRIBUTING", "CHANGELOG", "SECURITY", "proofs/README"]
+        ["README", "ARCHITECTURE", "CONTRIBUTING", "CHANGELOG", "SECURITY"]
             .map(|name| root().join(format!("{name}.md"))),
     );
+    pages.push(root().join("proofs/README.md"));
+    for folder in ["results", "counterexamples", "seeded-faults"] {
+        pages.extend(files_below(&root().join("proofs").join(folder), "md"));
+    }
     let (mut checked, mut broken) = (0, Vec::new());
     for page in pages {
         for link in links(&read(&page)) {
             let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
             let target = if file.is_empty() { page.clone() } else { page.with_file_name(file) };
-            // The relative links of a page do not work under its other name.
-            let is_there = target.exists() && !target.is_symlink();
-            if !is_there || !(anchor.is_empty() || has_anchor(&read(&target), anchor)) {
+            if !target.exists() || !(anchor.is_empty() || has_anchor(&read(&target), anchor)) {
                 broken.push(format!("{}: {link}", page.display()));
             }
             checked += 1;
@@ -90,19 +73,18 @@ fn the_readme_leads_to_the_contents_and_those_list_each_page_once() {
     assert!(links(&read(&root().join("docs/README.md"))).contains(&"SUMMARY.md"));
     let contents = read(&root().join("docs/SUMMARY.md"));
     let listed = Vec::from_iter(links(&contents).into_iter().map(|link| root().join("docs").join(link)));
+    let findings = read(&root().join("docs/check/findings.md"));
     for page in pages() {
+        // The page of each finding stands behind the one entry of `findings.md`.
+        if let Ok(finding) = page.strip_prefix(root().join("docs/findings"))
+            && finding.ends_with("README.md")
+        {
+            let link = format!("](../findings/{})", finding.display());
+            assert!(findings.contains(&link), "docs/check/findings.md must link to {}", page.display());
+            continue;
+        }
         let times = listed.iter().filter(|it| **it == page).count();
         assert_eq!(times, 1, "docs/SUMMARY.md must list {} once", page.display());
-    }
-}
-
-#[test]
-fn the_paths_that_released_commands_print_lead_to_their_pages() {
-    for page in NAMED_BY_RELEASES {
-        let name = Path::new(page).file_name().expect("a name");
-        let (old, new) = (root().join("docs").join(name), root().join("docs").join(page));
-        assert!(old.is_symlink(), "{} must be a symbolic link", old.display());
-        assert_eq!(read(&old), read(&new), "{}", old.display());
     }
 }
 

@@ -1,4 +1,4 @@
-//! Claim: each counterexample in `docs/counterexamples` can be followed step by step through its
+//! Claim: each counterexample in `proofs/counterexamples` can be followed step by step through its
 //! world, and violates its property.
 
 use std::fs;
@@ -13,9 +13,10 @@ use slotproof_proofs::built_in;
 
 /// Follows the counterexamples of all worlds whose names are wanted.
 fn retrace(is_wanted: impl Fn(&str) -> bool) {
-    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/counterexamples");
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../proofs/counterexamples");
     let mut followed = 0;
-    for world in fs::read_dir(directory).expect("docs/counterexamples").map(|e| e.expect("an entry").path()) {
+    for world in fs::read_dir(directory).expect("proofs/counterexamples").map(|e| e.expect("an entry").path())
+    {
         let name = world.file_name().expect("a name").to_string_lossy().into_owned();
         if !world.is_dir() || !is_wanted(&name) {
             continue;
@@ -153,8 +154,8 @@ fn findings_have_the_counterexamples_of_their_worlds() {
         };
         let told = &read(&text).expect("a text")[0];
         let (world, property) = (told.world.as_deref().expect("a world"), &told.properties[0].0);
-        let stored = docs.join(format!("counterexamples/{world}/{property}.txt"));
-        let why = "copy it from docs/counterexamples, and replay it again with --keep";
+        let stored = docs.join(format!("../proofs/counterexamples/{world}/{property}.txt"));
+        let why = "copy it from proofs/counterexamples, and replay it again with --keep";
         assert_eq!(Some(text), fs::read_to_string(stored).ok(), "{}: {why}", finding.display());
         let scenario = fs::read_to_string(finding.join("world.toml")).ok();
         assert_eq!(scenario.as_deref(), Scenario::built_in_text(world).ok(), "{}: {why}", finding.display());

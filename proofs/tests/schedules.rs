@@ -71,7 +71,7 @@ fn retries_of_an_import_let_a_crashed_source_start() {
 /// Returns the seeded faults of the hand-over that violate nothing under this number of schedules.
 fn missed(schedules: u8) -> (Vec<String>, usize) {
     let files =
-        crate::files_below(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/seeded-faults"), "toml");
+        crate::files_below(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../proofs/seeded-faults"), "toml");
     let texts = files.iter().map(|file| std::fs::read_to_string(file).expect("a world"));
     let scenarios: Vec<Scenario> = texts
         .filter(|text| text.contains("like = \"handover"))

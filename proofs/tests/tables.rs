@@ -9,7 +9,7 @@ use slotproof_proofs::pages::{compare, table};
 #[test]
 fn tables_of_commands_are_current() {
     compare(
-        "docs/reference/commands.md",
+        "proofs/results/commands.md",
         &[("overview", commands_by_group()), ("commands", commands_in_full())],
     );
 }

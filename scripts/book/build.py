@@ -5,6 +5,7 @@ The pages are written to be read in the repository, so they link to sources, wor
 mdBook knows only the pages of one folder. This script therefore writes a folder for it:
 
 - Each page of docs/SUMMARY.md is copied, with its links rewritten. A README.md becomes index.md.
+- The page of each finding becomes a chapter below the entry of the findings.
 - Each other file or folder that a page links to gets a plain HTML page. A browser would download
   most of these files, and not show them.
 - What lies outside docs/ goes below repository/, so the book needs no address of the repository.
@@ -27,6 +28,7 @@ from urllib.parse import quote, unquote, urlsplit
 ROOT = Path(__file__).resolve().parents[2]
 DOCS = ROOT / "docs"
 SUMMARY = DOCS / "SUMMARY.md"
+FINDINGS = DOCS / "check/findings.md"
 # book.toml names these two folders too.
 SOURCE = ROOT / "target/book/src"
 BUILT = ROOT / "target/book/html"
@@ -74,7 +76,7 @@ class Source:
     """The folder from which mdBook builds the book."""
 
     def __init__(self) -> None:
-        targets = (it["target"] for it in CODE_OR_LINK.finditer(read(SUMMARY)) if it["target"])
+        targets = (it["target"] for it in CODE_OR_LINK.finditer(chapters()) if it["target"])
         self.pages = {(DOCS / target).resolve() for target in targets}
         self.shown: set[Path] = set()
 
@@ -82,11 +84,11 @@ class Source:
         if missing := sorted(str(page.relative_to(ROOT)) for page in self.pages if not page.is_file()):
             raise Failed(f"docs/SUMMARY.md names pages that do not exist: {', '.join(missing)}")
         shutil.rmtree(SOURCE, ignore_errors=True)
-        write(SOURCE / "SUMMARY.md", self.relinked(SUMMARY))
+        write(SOURCE / "SUMMARY.md", self.relinked(SUMMARY, chapters()))
         for page in self.pages:
-            write(place_of_page(page), self.relinked(page))
+            write(place_of_page(page), self.relinked(page, read(page)))
 
-    def relinked(self, page: Path) -> str:
+    def relinked(self, page: Path, text: str) -> str:
         """Returns the text of a page, with links that work in the book."""
 
         def relink(found: re.Match[str]) -> str:
@@ -103,7 +105,7 @@ class Source:
             anchor = f"#{link.fragment}" if link.fragment else ""
             return f"]({address(self.include(target), place_of_page(page))}{anchor})"
 
-        return CODE_OR_LINK.sub(relink, read(page))
+        return CODE_OR_LINK.sub(relink, text)
 
     def include(self, target: Path) -> Path:
         """Makes a file or a folder part of the book. Returns the place to which links lead."""
@@ -136,6 +138,16 @@ class Source:
                 place = place.with_suffix(".html") if place.suffix == ".md" else place
                 items.append(f'<li><a href="{address(place, view)}">{name}</a></li>')
         return "\n".join(["<ul>", *items, "</ul>"])
+
+
+def chapters() -> str:
+    """Returns docs/SUMMARY.md with a chapter for each finding, in the order of the page of findings."""
+    entry = f"]({FINDINGS.relative_to(DOCS)})\n"
+    below = []
+    for page in dict.fromkeys(re.findall(r"\]\(\.\./(findings/[\w-]+/README\.md)", read(FINDINGS))):
+        title = read(DOCS / page).partition("\n")[0].removeprefix("# ")
+        below.append(f"  - [{title}]({page})\n")
+    return read(SUMMARY).replace(entry, entry + "".join(below))
 
 
 def place_of(path: Path) -> Path:

@@ -140,7 +140,7 @@ def quietly(subject: Subject, programs: Programs) -> Blocks:
 def write(block: str, text: str) -> Path:
     """Replaces the text after the marker of a block. Returns the page that has it."""
     marker, end = f"<!-- measured: {block} -->", "<!-- end -->"
-    for page in [ROOT / "README.md", *(ROOT / "docs").rglob("*.md")]:
+    for page in [ROOT / "README.md", *ROOT.glob("docs/**/*.md"), *ROOT.glob("proofs/results/*.md")]:
         before, found, rest = page.read_text().partition(marker)
         if found and end in rest:
             page.write_text(f"{before}{marker}\n\n{text}\n\n{rest[rest.index(end) :]}")

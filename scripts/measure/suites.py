@@ -48,7 +48,7 @@ def replays(programs: Programs) -> Blocks:
     def replay(server: str, *options: object) -> str:
         return run(programs.tool, "replay", *options, "--live", "--server", server, statuses=(0, 1)).output
 
-    page, harsher = ["--page", "docs/reference/replayed.md"], []
+    page, harsher = ["--page", "proofs/results/replayed.md"], []
     for server in [programs.valkey, programs.redis]:
         for stories in [["--worlds", "--max-states", "300000"], ["--walks", "1010", "--seed", "1"]]:
             replay(server.command[0], *stories, "--jobs", 24, "--attempts", 4, *page)

@@ -2,10 +2,11 @@
 //! of rules, a switch or a key of world files.
 //!
 //! Every text has one source: the pages of `docs/`, the doc comments of the rules and of the
-//! scenario language, and the scenarios themselves.
+//! scenario language, the scenarios themselves, and the stored [`results`].
 
 pub(super) mod evidence;
 mod glossary;
+mod results;
 
 use clap::Args;
 use slotproof_model::Rules;
@@ -20,11 +21,11 @@ use slotproof_model::rules::Need;
 use super::exit::Exit;
 use super::out;
 use evidence::troubles;
+use results::Search;
 
 const PROPERTIES: &str = include_str!("../../manual/reference/properties.md");
 const HAZARDS: &str = include_str!("../../manual/reference/hazards.md");
 const FINDINGS: &str = include_str!("../../manual/check/findings.md");
-const WORLDS: &str = include_str!("../../manual/reference/worlds.md");
 
 const REDIS: &str = "\
 The rules of Redis 7.0.15, with their known bugs. Worlds have these rules, unless they name others.
@@ -305,7 +306,7 @@ fn rule_set(word: &str) -> Option<String> {
         }
     }
     text.push_str(
-        "\ndocs/reference/rules.md has all rules and switches. slotproof explain SWITCH describes one.\n",
+        "\nproofs/results/rules.md has all rules and switches. slotproof explain SWITCH describes one.\n",
     );
     Some(text)
 }
@@ -370,21 +371,9 @@ fn rule(word: &str) -> Option<String> {
 
 /// Describes all rules in a source file, such as `cluster_state`.
 fn rules_in_file(part: &str) -> Option<String> {
-    // These are the names of files in release b8132e00.
-    let parts = match part {
-        "export" => &["valkey/source"][..],
-        "import" => &["valkey/target", "copy"],
-        "redis_source" => &["redis/source"],
-        "redis_target" => &["redis/target"],
-        "handover/phases" => &["handover/source", "handover/target"],
-        _ => &[part],
-    };
     let all = cards::cards();
-    let texts: Vec<String> = all
-        .iter()
-        .filter(|card| parts.iter().any(|part| card.part().eq_ignore_ascii_case(part)))
-        .map(in_words)
-        .collect();
+    let texts: Vec<String> =
+        all.iter().filter(|card| card.part().eq_ignore_ascii_case(part)).map(in_words).collect();
     (!texts.is_empty()).then(|| texts.join("\n"))
 }
 
@@ -410,20 +399,18 @@ fn in_words(card: &Card) -> String {
         let key = as_key(fault);
         let meaning = cards::faults().into_iter().find(|item| item.name == *fault).map(|item| item.text);
         text.push_str(&format!("    mutation = \"{key}\": {}\n", meaning.unwrap_or_default()));
-        text.push_str(&format!("        docs/seeded-faults/{}/{property}.txt\n", key.replace('_', "-")));
+        text.push_str(&format!("        proofs/seeded-faults/{}/{property}.txt\n", key.replace('_', "-")));
     }
     if files.is_empty() && card.faults.is_empty() {
-        text.push_str("- counterexamples: none, and docs/reference/rules.md says why\n");
+        text.push_str("- counterexamples: none, and proofs/results/rules.md says why\n");
     }
     text
 }
 
-/// Returns the files that show how a world violates its properties. The table of worlds links them.
+/// Returns the files that show how a world violates its properties.
 fn counterexamples(world: &str) -> Vec<String> {
-    let row = row(WORLDS, &format!("| `{world}` "));
-    let violated = row.iter().find(|(column, _)| *column == "violated").map_or("", |(_, cell)| *cell);
-    let links = violated.split("](../").skip(1).filter_map(|rest| rest.split(')').next());
-    links.map(|path| format!("docs/{path}")).collect()
+    let violations = Search::of(world).into_iter().flat_map(Search::violations);
+    violations.map(|(property, _)| format!("proofs/counterexamples/{world}/{property}.txt")).collect()
 }
 
 /// Returns the entry with this number or name. `H40` stands for `H40a`, `H40b` and so on.
@@ -479,21 +466,13 @@ fn world(word: &str) -> Option<String> {
 /// Describes a built-in world: its subject, its size, and its properties.
 fn overview(name: &str) -> Option<String> {
     let scenario = Scenario::built_in(name).ok()?;
-    let row = row(WORLDS, &format!("| `{name}` "));
-    let cell = |column: &str| row.iter().find(|(c, _)| *c == column).map_or("", |(_, cell)| *cell);
-    let violated = plain(cell("violated"));
+    let search = Search::of(name)?;
     let mut text = format!("{name}: {}\n\n", scenario.about);
-    for (column, cell) in &row {
-        if Rules::SETS.contains(column) {
-            text += &evidence::violations_under(column, cell);
-        } else if !["world", "about", "holds", "violated"].contains(column) && !cell.is_empty() {
-            text.push_str(&format!("    {column}: {cell}\n"));
-        }
-    }
+    text.extend(search.size().map(|(what, value)| format!("    {what}: {value}\n")));
+    text.extend(search.under_each_set().map(|(rules, found)| evidence::violations_under(rules, found)));
     let holds = Standing::NotFound(scenario.best_evidence()).word(None);
     for (expect, word) in [(Expect::Violated, "violated, as expected"), (Expect::Holds, holds)] {
-        let steps =
-            |name: &str| violated.split(", ").find_map(|v| v.strip_prefix(&format!("{name} "))?.parse().ok());
+        let steps = |name: &str| search.violations().find(|it| it.0 == name).map(|(_, steps)| steps);
         let names = scenario.expect.iter().filter(|(_, e)| **e == expect);
         text += &group(word, expect, names.map(|(name, _)| (name.as_str(), steps(name))));
     }
@@ -524,17 +503,6 @@ fn group<'a>(
 
 fn property(name: &str) -> Option<Entry> {
     entries(PROPERTIES).find(|e| e.id == name)
-}
-
-/// Returns the first row that begins with this text in the tables of worlds on a page. Each cell
-/// has the name of its column.
-fn row(page: &'static str, start: &str) -> Vec<(&'static str, &'static str)> {
-    let cells = |line: &'static str| line.trim().trim_matches('|').split(" | ").map(str::trim);
-    let heads = page.lines().find(|line| line.starts_with("| world |"));
-    match (heads, page.lines().find(|line| line.starts_with(start))) {
-        (Some(heads), Some(row)) => cells(heads).zip(cells(row)).collect(),
-        _ => Vec::new(),
-    }
 }
 
 /// Turns Markdown into plain text: removes `**`, and puts web addresses of links in parentheses.
@@ -735,7 +703,7 @@ mod tests {
             assert!(text.contains("meet_once (redis_7_0: on, hardened: off)"), "{text}");
             assert!(text.contains("setslot_fsyncs (redis_7_0: off, hardened: on)"), "{text}");
             assert!(
-                !text.contains("size_starts_at_one") && text.contains("docs/reference/rules.md"),
+                !text.contains("size_starts_at_one") && text.contains("proofs/results/rules.md"),
                 "{text}"
             );
             assert_eq!(mentions(name), [""; 0], "its own text says enough");
@@ -759,16 +727,16 @@ mod tests {
 
     #[test]
     fn a_rule_leads_to_its_counterexamples() {
-        let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
         for card in cards::cards() {
             let text = in_words(&card);
             let files: Vec<&str> =
-                text.lines().map(str::trim).filter(|line| line.starts_with("docs/")).collect();
-            assert!(files.iter().all(|file| docs.join(file).is_file()), "{text}");
-            assert_eq!(files.is_empty(), text.contains("docs/reference/rules.md says why"), "{text}");
+                text.lines().map(str::trim).filter(|line| line.starts_with("proofs/")).collect();
+            assert!(files.iter().all(|file| root.join(file).is_file()), "{text}");
+            assert_eq!(files.is_empty(), text.contains("proofs/results/rules.md says why"), "{text}");
         }
         let text = in_words(&cards::cards()[0]);
-        assert!(text.contains("\n    docs/counterexamples/gossip-moved/L2.txt\n"), "{text}");
+        assert!(text.contains("\n    proofs/counterexamples/gossip-moved/L2.txt\n"), "{text}");
     }
 
     #[test]

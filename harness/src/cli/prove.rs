@@ -57,7 +57,7 @@ enum Check {
 
 fn fault(name: &str) -> Result<Mutation, &'static str> {
     serde_json::from_value(name.replace('-', "_").into())
-        .map_err(|_| "there is no such seeded fault: docs/reference/rules.md names them")
+        .map_err(|_| "there is no such seeded fault: proofs/results/rules.md names them")
 }
 
 fn world(name: &str) -> Result<ViewWorld, String> {

@@ -28,7 +28,7 @@ const OWN: &str = "slotproof";
 #[command(group = ArgGroup::new("found").args(["worlds", "walks"]).multiple(true).conflicts_with_all(["all", "world"]))]
 #[command(group = ArgGroup::new("many").args(["all", "worlds", "walks"]).multiple(true))]
 pub(crate) struct Replay {
-    /// A file with the text of a counterexample: one from docs/counterexamples, or the saved output
+    /// A file with the text of a counterexample: one from proofs/counterexamples, or the saved output
     /// of `slotproof check`.
     #[arg(required_unless_present = "many", conflicts_with = "many")]
     file: Option<PathBuf>,
@@ -57,7 +57,7 @@ pub(crate) struct Replay {
     #[arg(long, value_name = "DIR", requires = "live", conflicts_with = "all")]
     keep: Option<PathBuf>,
     /// Repeat all counterexamples of a directory, and print a table.
-    #[arg(long, value_name = "DIR", num_args = 0..=1, default_missing_value = "docs/counterexamples")]
+    #[arg(long, value_name = "DIR", num_args = 0..=1, default_missing_value = "proofs/counterexamples")]
     all: Option<PathBuf>,
     /// Explore these worlds (files or built-in ones; default: all built-in ones) under the rules of the
     /// server, and repeat each counterexample.

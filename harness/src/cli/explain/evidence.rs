@@ -1,12 +1,11 @@
 //! What the documents say about a world: the hazards and findings that it shows, where they come
 //! from, what mends them, and what real servers did.
 
-use slotproof_model::check::meanings::{self, failure_in_words, property_in_words, violation_in_words};
+use slotproof_model::check::meanings::{self, failure_in_words, violation_in_words};
 use slotproof_model::check::scenario::BUILT_IN;
 
-use super::{Entry, FINDINGS, HAZARDS, entries, row, sections};
-
-const REPLAYED: &str = include_str!("../../../manual/reference/replayed.md");
+use super::results::{Replayed, replayed};
+use super::{Entry, FINDINGS, HAZARDS, entries, sections};
 
 /// The pages of findings, each with the name of its directory.
 const PAGES: &[(&str, &str)] = &[
@@ -120,16 +119,12 @@ fn field(text: &'static str, title: &str) -> &'static str {
 /// Returns what each server did when a counterexample was repeated with real nodes. The list is
 /// empty if there was no replay with this number of steps.
 pub(crate) fn replays(world: &str, property: &str, steps: usize) -> Vec<Replay> {
-    let steps = steps.to_string();
-    let property = property_in_words(property);
-    let mut cells = row(REPLAYED, &format!("| `{world}` | [{property}]("));
-    if !cells.iter().any(|(column, cell)| *column == "steps" && *cell == steps) {
-        return Vec::new();
-    }
-    cells.retain(|(column, _)| !["world", "property", "steps"].contains(column));
-    let why = field(REPLAYED, &format!("`{world}`, {property}"));
-    let replay = |(server, result)| Replay { server, result, meaning: meaning(result, why) };
-    cells.into_iter().map(replay).collect()
+    let replay =
+        |Replayed { server, result, reason, .. }| Replay { server, result, meaning: meaning(result, reason) };
+    replayed()
+        .filter(|it| (it.world, it.property, it.steps) == (world, property, steps))
+        .map(replay)
+        .collect()
 }
 
 /// Names the violation of a property, or says that the forbidden state with this name happens.
@@ -137,7 +132,7 @@ pub(super) fn what_goes_wrong(name: &str) -> String {
     if meanings::meaning(name).is_some() { violation_in_words(name) } else { failure_in_words(name) }
 }
 
-/// Describes what a world violates under a set of rules. `cell` is from the table of worlds, such as
+/// Describes what a world violates under a set of rules. `cell` is a stored result, such as
 /// `S6 6, S7 7 (cut off)`.
 pub(super) fn violations_under(rules: &str, cell: &str) -> String {
     let heading = format!("    violations under {rules}");
@@ -216,20 +211,15 @@ mod tests {
 
     #[test]
     fn every_result_of_a_replay_has_a_known_form() {
-        let rows: Vec<&str> =
-            REPLAYED.lines().filter(|line| line.starts_with("| `") && line.contains(".txt) | ")).collect();
-        assert!(rows.len() > 100, "{} replays", rows.len());
-        for line in rows {
-            let results = row(REPLAYED, line).into_iter().skip(3);
-            let forms = ["the same", "**not the same**", "nothing to replay", "not tried"];
-            let unknown: Vec<_> =
-                results.filter(|(_, result)| !forms.iter().any(|form| result.starts_with(*form))).collect();
-            assert!(unknown.is_empty(), "{line}: {unknown:?}");
+        assert!(replayed().count() > 200, "{} replays", replayed().count());
+        let forms = ["the same", "**not the same**", "nothing to replay", "not tried"];
+        for Replayed { world, result, .. } in replayed() {
+            assert!(forms.iter().any(|form| result.starts_with(form)), "{world}: {result}");
         }
     }
 
     #[test]
-    fn a_cell_of_the_table_of_worlds_becomes_sentences() {
+    fn a_stored_result_becomes_sentences() {
         let text = violations_under("redis_8", "S6 6, it stays, alone 2 (cut off)");
         let wanted = [
             "violations under redis_8 (cut off):",
@@ -250,7 +240,7 @@ mod tests {
         assert!(told("abort-during-ask", "S6", 5).is_empty(), "this is another counterexample");
         let differs = meaning(
             "**not the same**, step 2",
-            field(REPLAYED, "`fd-2-lost-ping`, no running node stays suspected (L6)"),
+            replayed().find(|it| it.world == "fd-2-lost-ping").expect("a replay").reason,
         );
         assert!(differs.contains("The reason: the run depends on real time"), "{differs}");
     }

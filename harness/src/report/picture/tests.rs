@@ -13,10 +13,14 @@ fn docs() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs")
 }
 
+fn counterexamples() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../proofs/counterexamples")
+}
+
 /// Returns a stored counterexample.
 fn run(name: &str, property: &str) -> (Story, Sequence) {
     let world = World::new(Scenario::built_in(name).expect("it ships")).expect("a world");
-    let text = std::fs::read_to_string(docs().join(format!("counterexamples/{name}/{property}.txt")));
+    let text = std::fs::read_to_string(counterexamples().join(format!("{name}/{property}.txt")));
     let (path, departure) = follow(&world, &read(&text.expect("a file")).expect("steps")[0]);
     assert_eq!(departure, None, "{name}");
     let found = Counterexample { path, lasso: None };
@@ -189,7 +193,7 @@ fn each_stored_counterexample_is_drawn_as_it_happens() {
     let name = |path: &Path| path.file_stem().expect("a name").to_string_lossy().into_owned();
     let mut all = Vec::new();
     let mut count = 0;
-    for world in entries(&docs().join("counterexamples")) {
+    for world in entries(&counterexamples()) {
         for file in entries(&world) {
             let (story, sequence) = run(&name(&world), &name(&file));
             all.extend(

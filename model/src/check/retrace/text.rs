@@ -1,4 +1,4 @@
-//! Reads the text of a counterexample, as a file in `docs/counterexamples` has it or
+//! Reads the text of a counterexample, as a file in `proofs/counterexamples` has it or
 //! `slotproof check` prints it.
 
 use std::fmt;
