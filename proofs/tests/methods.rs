@@ -1,4 +1,4 @@
-//! Claim: each method of moving a slot gives the guarantees that the table in `docs/operate/reshard.md` shows.
+//! Claim: each method of moving a slot gives the guarantees that the table in `docs/operate/losses.md` shows.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use slotproof_proofs::pages;
 
 use crate::guarded::{NOT_FINISHED, lines, recipe};
 
-const PAGE: &str = "docs/operate/reshard.md";
+const PAGE: &str = "docs/operate/losses.md";
 const MAX_STATES: usize = 1_000_000;
 const SCHEDULES: u8 = 8;
 const LOST: &str = "the last value survives";

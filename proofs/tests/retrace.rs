@@ -56,7 +56,7 @@ fn assert_is_current(world: &World, told: &Told, text: &str, file: &Path) {
 /// `scripts/measure/run.py matrix` writes these files again.
 #[test]
 fn each_run_in_the_table_of_the_ordinary_cluster_fits_its_world() {
-    let page = include_str!("../../docs/check/ordinary.md");
+    let page = include_str!("../../docs/operate/losses.md");
     let names = page.split("](../../proofs/").filter_map(|link| Some(link.split_once(".txt)")?.0));
     let names = Vec::from_iter(names.filter(|name| !name.contains(' ')));
     assert_eq!(names.len(), page.matches("[**violated**]").count());

@@ -132,7 +132,7 @@ def linearizable(programs: Programs) -> Blocks:
     """Searches only the last row again, and keeps the others with their caption."""
     full, short = linearizable_row(programs)
     blocks = {}
-    for block, page, row in [("matrix", "docs/check/ordinary.md", full), ("matrix-in-short", "README.md", short)]:
+    for block, page, row in [("matrix", "docs/operate/losses.md", full), ("matrix-in-short", "README.md", short)]:
         text, caption = (ROOT / page).read_text().split(f"<!-- measured: {block} -->")[1].split("<sub>")[:2]
         kept = [line for line in text.strip().splitlines() if not line.startswith(f"| {LINEARIZABLE} |")]
         blocks[block] = "\n".join([*kept, f"| {' | '.join(row)} |", "", f"<sub>{caption.splitlines()[0]}"])
