@@ -105,7 +105,10 @@ fn a_replaced_master_keeps_the_writes_that_its_successor_lacks() -> io::Result<(
     let kept = tempfile::tempdir()?;
     fs::copy(cluster.nodes[0].dir.join(&names[0]), kept.path().join("dump.rdb"))?;
     done(&["restore", &spare.nodes[0].address(), &kept.path().to_string_lossy(), "--ranges", "0-5460"])?;
-    all_have(&spare, "lost")
+    for slot in 0..2 * MOVED {
+        assert_eq!(spare.nodes[0].ask(&format!("GET {}", key_of(slot, 0)))?.text().as_deref(), Some("lost"));
+    }
+    Ok(())
 }
 
 /// A key expires while the master is down, so it has changed its data, and needs a dump.
