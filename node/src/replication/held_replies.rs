@@ -9,10 +9,11 @@ use crate::engine::{Blocked, Call, Control, Place, ReplyMode, Server, Waiting};
 use crate::resp::Reply;
 
 /// The error in place of ASK.
-const ASK_UNCONFIRMED: &str = "-TRYAGAIN The key has left this node, and no replica has confirmed that yet";
+const ASK_UNCONFIRMED: &str =
+    "-TRYAGAIN The key has left this node, and a replica has not confirmed that yet";
 /// The error in place of the answer to an imported key.
 const IMPORT_UNCONFIRMED: &str =
-    "-NOREPLICAS No replica of this node has confirmed the imported keys in time";
+    "-NOREPLICAS A replica of this node has not confirmed the imported keys in time";
 
 /// The offset of a step that is not in the stream yet. No replica has it.
 pub(super) const UNSENT: i64 = i64::MAX;

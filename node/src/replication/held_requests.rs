@@ -11,10 +11,10 @@ use crate::engine::{Blocked, Place, Server, Waiting};
 use crate::resp::{Args, OwnedArgs};
 
 /// The error of SETSLOT NODE.
-const SLOT_UNCONFIRMED: &str = "-NOREPLICAS No replica of this node has confirmed the new slots in time";
+const SLOT_UNCONFIRMED: &str = "-NOREPLICAS A replica of this node has not confirmed the new slots in time";
 /// The error of a [departure](Subject::Departure).
 const MOVE_UNCONFIRMED: &str =
-    "-NOREPLICAS No replica of this node has confirmed this step of the move in time";
+    "-NOREPLICAS A replica of this node has not confirmed this step of the move in time";
 /// The error of a departure that cannot wait.
 const MOVE_CANNOT_WAIT: &str =
     "This step of a move has to wait for a replica, so send it as a command of its own";

@@ -156,7 +156,7 @@ impl From<Further> for About {
                 "A node has saved writes that its master may lack, and has copied that master since.",
                 &["S6"],
                 "Restore that file into a spare cluster, and copy the keys that you need. Then move the file out of the \
-                 node's directory",
+                 node's directory. Do the same with each earlier file beside it whose name begins alike",
             ),
             Further::ForgottenReplica => (
                 "forgotten-replica",

@@ -96,7 +96,8 @@ fn of_file(path: &Path, notes: &mut Notes) -> io::Result<Server> {
         }
         _ => return Err(at(path, "it has only a part of a server's data. Name its directory")),
     }
-    if beside.iter().any(is_log) {
+    // The append-only files lack exactly the writes for which such a dump was kept.
+    if beside.iter().any(is_log) && !name_of(path).contains(".before-sync") {
         let why =
             "the append-only files beside it may have later writes. To restore those, name the directory";
         notes.warnings.push(at(path, why).to_string());
