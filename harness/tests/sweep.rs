@@ -1,6 +1,5 @@
 //! Runs `slotproof torture commands`: it must find seeded bugs, and none in the tool.
 
-mod releases;
 mod wrong;
 
 use std::os::unix::fs::{PermissionsExt, symlink};

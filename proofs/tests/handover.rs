@@ -96,17 +96,6 @@ const DETOURS: [Detour; 8] = [
 
 const ROLES: [&str; 5] = ["source", "source's replica", "target", "target's replica", "witness"];
 
-#[test]
-#[ignore = "slow"]
-fn the_texts_of_the_release_are_still_variants_of_their_parts() {
-    for (name, text, states) in [
-        ("ballots", include_str!("../../model/src/check/spec/released/ballots.spec"), 184_682),
-        ("shards", include_str!("../../model/src/check/spec/released/shards.spec"), 100_150),
-    ] {
-        assert_eq!(part(name).with_text(text).expect("a variant").small_model().explore(), Ok(states));
-    }
-}
-
 fn part(name: &str) -> Part {
     Part::all().into_iter().find(|part| part.name() == name).unwrap()
 }

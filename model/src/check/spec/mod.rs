@@ -17,7 +17,6 @@ mod language;
 mod parse;
 mod part;
 mod refine;
-mod released;
 mod roles;
 mod small;
 mod smt;

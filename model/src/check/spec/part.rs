@@ -180,8 +180,7 @@ impl Part {
         };
         let whole = parse(text)?;
         if frame(&whole) != frame(&self.whole) {
-            let released = super::released::part(self.name).filter(|old| frame(&old.whole) == frame(&whole));
-            return released.ok_or("the sorts or the relations differ")?.with_text(text);
+            return Err("the sorts or the relations differ".into());
         }
         Ok(Self { text: text.into(), spec: self.view.of(&whole)?.into(), whole: whole.into(), ..*self })
     }
