@@ -4,8 +4,8 @@
 pub mod admin;
 pub mod input;
 pub mod lab;
-mod released;
 pub mod report;
 pub mod text;
 
-pub use released::*;
+// The manual names these modules without `admin`.
+pub use admin::{audit, manager, planner};

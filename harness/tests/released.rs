@@ -1,4 +1,4 @@
-//! Opens the worlds, traces and counterexamples that releases have written, and uses their names.
+//! Opens the worlds, traces and counterexamples that releases have written.
 //!
 //! `released/RELEASE` holds the files. They never change; a new format gets a new folder. The traces
 //! are of three masters and a replica: the nodes meet, move a slot with a key, change a directive, and
@@ -14,7 +14,7 @@ mod of_3b75ccbe;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use slotproof::conform::{conform, find};
+use slotproof::lab::conform::{conform, find};
 use slotproof_model::check::language::{self, current_name};
 use slotproof_model::check::retrace;
 use slotproof_model::check::scenario::Scenario;
@@ -291,22 +291,6 @@ fn a_later_version_is_refused_by_its_number() {
 
     // A first record that has only the number 99, with its length and its CRC-32.
     refused("conform", &[1, 0, 0, 0, 0x6f, 0xdf, 0xb9, 0x06, 99], "format 99;".into());
-}
-
-#[test]
-#[allow(deprecated)]
-fn renamed_items_of_the_libraries_work_under_their_old_names() {
-    use slotproof_model::check::explore::{Claim, Explorer, Step};
-    use slotproof_model::check::world::World;
-
-    let world = World::new(Scenario::built_in("migration-h12").unwrap()).unwrap();
-    let never = Claim::settled("never", |_: &World, _| false);
-    let report = World::explored(Explorer::new(&world).claims(world.claims()).claim(never), 1);
-    let steps: &[Step<World>] = &report.counterexample("S6").unwrap().path.steps;
-    assert_eq!(steps.len(), 6);
-    assert!(report.counterexample("never").is_some());
-    assert_eq!(slotproof_model::fault::Fault::FailForever, Mutation::FailForever);
-    assert_eq!(slotproof::client::Detours::default().moved, 0);
 }
 
 fn crc32(bytes: &[u8]) -> u32 {

@@ -7,7 +7,8 @@ use std::io;
 use crate::support::{
     self, Kinds, checked, done, mixed, operate, ours, refused, says, slotproof, started, theirs,
 };
-use slotproof::admin::manager::{Console, Create, Progress, create};
+use slotproof::admin::manager::{Console, Progress};
+use slotproof::admin::operate::{Create, create};
 use slotproof::admin::reshard::Access;
 use slotproof::lab::cluster::{Cluster, Node};
 

@@ -161,7 +161,6 @@ pub mod shard;
 mod state;
 mod text;
 mod types;
-#[doc(hidden)]
 pub mod views;
 pub mod wire;
 
@@ -191,11 +190,3 @@ pub use types::slot::{SLOTS, Slot, SlotOutOfRange, SlotSet};
 
 #[cfg(feature = "check")]
 pub mod mutation;
-
-/// The former name of [`mutation`].
-#[cfg(feature = "check")]
-pub mod fault {
-    /// The former name of [`Mutation`](crate::mutation::Mutation).
-    #[deprecated = "use `mutation::Mutation`"]
-    pub type Fault = crate::mutation::Mutation;
-}

@@ -369,7 +369,6 @@ impl RouteTable {
     }
 
     /// Returns why this master of a linearizable shard serves no request for data.
-    #[doc(hidden)]
     pub fn own_stop(&self) -> Option<&str> {
         self.stop.as_ref().filter(|(_, is_mine)| *is_mine).map(|(why, _)| &**why)
     }

@@ -24,7 +24,6 @@ pub mod persistence;
 mod process;
 pub mod process_list;
 pub mod rdb;
-mod released;
 pub mod replication;
 pub mod resp;
 mod run;

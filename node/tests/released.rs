@@ -15,12 +15,12 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use slotproof_model::shard::Tail;
+use slotproof_model::shard::{Origin, Start};
 use slotproof_model::wire::{PeerProgram, decode};
 use slotproof_model::{Body, Epoch, FileReport, Flags, Heartbeat, Progress};
 use slotproof_node::data::EncodingLimits;
 use slotproof_node::persistence::aof::AofReader;
 use slotproof_node::rdb::{Item, RdbFile, RdbReader};
-use slotproof_node::replication::{Origin, Start};
 
 use crate::support::folder::Folder;
 use crate::support::{TestClient, TestServer, field, free_port, play, slotproof, wait_for};

@@ -54,7 +54,7 @@ const LAYERS: &[Layers] = &[
     Layers {
         package: "model",
         folder: "check",
-        order: "limits meanings old_phrases random < cards < explore < spec < properties < language questions scenario < environment views < world < compare < renamed < retrace < hunt < simulate",
+        order: "limits meanings old_phrases random < cards < explore < spec < properties < language questions scenario < environment views < world < compare < retrace < hunt < simulate",
         // A scenario is checked by building its world, and its scripts name the nodes of that world.
         exceptions: &["check/scenario.rs -> world", "check/scenario/script.rs -> world"],
     },
@@ -62,18 +62,17 @@ const LAYERS: &[Layers] = &[
         package: "node",
         folder: "",
         order: "seeded < disk < memory < resp < data < rdb < acl < config < observe < process_list < process < trace < net < io_threads < lua < engine \
-                < persistence replication < released < clients < commands < cluster < offline run",
+                < persistence replication < clients < commands < cluster < offline run",
         // The engine holds the state of persistence and replication, and calls them at these places.
-        // The last two keep released paths.
         exceptions: &[
             "engine/dispatch.rs -> replication",
             "engine/limits.rs -> replication",
+            "engine/mod.rs -> persistence",
+            "engine/mod.rs -> replication",
             "engine/scripts/running.rs -> replication",
             "engine/session.rs -> replication",
             "engine/shutdown.rs -> persistence",
             "engine/shutdown.rs -> replication",
-            "engine/mod.rs -> released",
-            "replication/mod.rs -> released",
         ],
     },
     Layers {
@@ -93,15 +92,14 @@ const LAYERS: &[Layers] = &[
     Layers {
         package: "harness",
         folder: "",
-        order: "input < text < report < admin < lab < released < cli",
+        order: "input < text < report < admin < lab < cli",
         exceptions: &[],
     },
     Layers {
         package: "harness",
         folder: "admin",
         order: "resp < reshard observe < manager < readiness < audit < planner < operate < backup",
-        // These keep released paths.
-        exceptions: &["admin/manager/mod.rs -> operate", "admin/planner/mod.rs -> operate"],
+        exceptions: &[],
     },
     Layers {
         package: "harness",

@@ -373,7 +373,3 @@ pub fn ranges(text: &str) -> Option<Vec<u16>> {
     }
     Some(slots)
 }
-
-/// The former name of [`MoveStep`].
-#[deprecated = "use `MoveStep`"]
-pub type Step = MoveStep;

@@ -5,8 +5,8 @@ use std::io;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use slotproof::admin::manager::{self, Console, Create, NodeFilter, Rebalance, WayOn};
-use slotproof::admin::operate;
+use slotproof::admin::manager::{self, Console, NodeFilter, Rebalance, WayOn};
+use slotproof::admin::operate::{self, Create};
 
 use super::audit::{self, Audit};
 use super::backup::{Backup, Restore};

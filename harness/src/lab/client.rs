@@ -169,7 +169,6 @@ impl Client {
     }
 
     /// Like [`Self::call`], for requests between MULTI and EXEC. The reply is that of EXEC.
-    #[doc(hidden)]
     pub fn transaction(&mut self, key: &[u8], requests: &[&[&str]]) -> Answer {
         self.route(key, &|connection| {
             connection.push(&["MULTI"]);
@@ -348,7 +347,3 @@ fn range(value: &Value) -> Option<(usize, usize, String)> {
     let sane = first <= last && last < usize::from(SLOTS);
     sane.then_some((first, last, format!("{}:{port}", host.text()?)))
 }
-
-/// The former name of [`RedirectCounts`].
-#[deprecated = "use `RedirectCounts`"]
-pub type Detours = RedirectCounts;

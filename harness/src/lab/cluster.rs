@@ -107,7 +107,6 @@ impl Cluster {
     }
 
     /// Like [`Self::add`], on a host of its own: the node listens at this loopback address, and dials from it.
-    #[doc(hidden)]
     pub fn add_at(&mut self, program: &Program, host: Ipv4Addr) -> io::Result<usize> {
         let mut node = self.new_node(program)?;
         node.host = host;
@@ -339,7 +338,6 @@ impl Node {
     }
 
     /// Returns what its latest process has written to its log.
-    #[doc(hidden)]
     pub fn log(&self) -> io::Result<String> {
         Ok(String::from_utf8_lossy(&std::fs::read(self.dir.join(format!("log-{}", self.lives)))?)
             .into_owned())
@@ -518,7 +516,6 @@ impl Node {
     }
 
     /// Lets this replica replace its master by CLUSTER FAILOVER, without the checks of the tool.
-    #[doc(hidden)]
     pub fn fail_over(&self) -> io::Result<()> {
         let mut asked: Option<Instant> = None;
         wait_for("the replica replaces its master", || {

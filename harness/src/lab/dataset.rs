@@ -29,17 +29,26 @@ pub type Words = Vec<Vec<u8>>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Kind {
+    /// A text.
     String,
+    /// A string that is a number.
     Counter,
+    /// A hash.
     Hash,
+    /// A list.
     List,
+    /// A set of texts.
     Set,
+    /// A set that has only numbers, which servers store in a form of its own.
     SetOfNumbers,
+    /// A sorted set.
     SortedSet,
+    /// A stream.
     Stream,
 }
 
 impl Kind {
+    /// All kinds.
     pub const ALL: &[Self] = &[
         Self::String,
         Self::Counter,
@@ -56,14 +65,18 @@ impl Kind {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Entry {
+    /// The name of the key.
     pub key: String,
+    /// The type of its value.
     pub kind: Kind,
     /// The number of fields, members or items, at least one. A string is as long as all of them together.
     pub elements: usize,
+    /// Whether it has an expiry.
     pub expires: bool,
 }
 
 impl Entry {
+    /// Describes a key whose value has this number of elements.
     pub fn new(key: String, kind: Kind, elements: usize, expires: bool) -> Self {
         Self { key, kind, elements: elements.max(1), expires }
     }
@@ -172,8 +185,11 @@ impl Entry {
 /// How a stored key differs from its [`Entry`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Difference {
+    /// The key does not exist.
     Missing,
+    /// The key has another value.
     Value,
+    /// The key has another expiry.
     Expiry,
 }
 

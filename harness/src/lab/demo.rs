@@ -291,13 +291,3 @@ impl Operator<'_> {
         std::fs::read_to_string(self.log).unwrap_or_default()
     }
 }
-
-/// The former name of [`DemoReport`].
-#[deprecated = "use `DemoReport`"]
-pub type Story = DemoReport;
-
-/// The former form of [`DemoReport::traces`].
-#[deprecated = "use `DemoReport::traces`"]
-pub fn traces(report: &DemoReport) -> io::Result<Vec<PathBuf>> {
-    report.traces()
-}

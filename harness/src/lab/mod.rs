@@ -5,7 +5,6 @@ pub mod bench;
 pub mod client;
 pub mod cluster;
 pub mod conform;
-#[doc(hidden)]
 pub mod dataset;
 pub mod demo;
 pub mod gate;

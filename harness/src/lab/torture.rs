@@ -7,12 +7,10 @@
 //! consent, because replication is asynchronous. Such losses are counted.
 
 mod changes;
-#[doc(hidden)]
 pub mod commands;
 mod evidence;
 mod fault;
 pub mod handover;
-#[doc(hidden)]
 pub mod linearizable;
 pub mod movers;
 mod operator;

@@ -17,7 +17,6 @@ pub use answers::Answer;
 pub use disk::OnDisk;
 use limits::Limits;
 pub use run::{Method, Run, Status};
-#[doc(hidden)]
 pub use slotproof_model::check::meanings::{property_as_subject, property_in_words, violation_in_words};
 pub use stages::Adapted;
 pub use watch::News;

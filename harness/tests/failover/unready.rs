@@ -2,7 +2,8 @@
 
 use std::io;
 
-use slotproof::admin::manager::{Way, failover};
+use slotproof::admin::manager::Way;
+use slotproof::admin::operate::failover;
 use slotproof::admin::reshard::Access;
 use slotproof::lab::client::Client;
 use slotproof::lab::cluster::{Cluster, Node, Program, wait_for};

@@ -113,7 +113,6 @@ impl Hunt {
     /// Replaces the runs that a search of [a reduced world](Scenario::reduced) has found by runs of this hunt's
     /// world. `shortest` has the results of an unfinished search of that one, whose runs are preferred.
     /// Returns false, and changes nothing, if it can't repeat some run.
-    #[doc(hidden)]
     pub fn adopt(
         &self,
         search: (&World, &Report<World>),

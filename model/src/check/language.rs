@@ -58,7 +58,6 @@ pub struct Key {
 
 impl Key {
     /// Names the table of the key for a reader. [`Self::table`] keeps its released values.
-    #[doc(hidden)]
     pub fn place(&self) -> &str {
         if self.table == "a scenario" { "a world file" } else { self.table }
     }

@@ -7,18 +7,14 @@ pub mod explore;
 pub mod hunt;
 pub mod language;
 pub mod limits;
-#[doc(hidden)]
 pub mod meanings;
-#[doc(hidden)]
 pub mod old_phrases;
 pub mod properties;
 pub mod questions;
 mod random;
-mod renamed;
 pub mod retrace;
 pub mod scenario;
 pub mod simulate;
 pub mod spec;
-#[doc(hidden)]
 pub mod views;
 pub mod world;

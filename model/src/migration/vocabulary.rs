@@ -77,7 +77,6 @@ pub enum JobInput {
     /// files have all that it had then, and at the last change of the record and of its role.
     TidyUp(JobName),
     /// Something has happened to the views of linearizable shards.
-    #[doc(hidden)]
     View(crate::views::Input),
 }
 
@@ -225,8 +224,12 @@ pub enum Notice {
     /// COPIED: the whole snapshot of this hand-over stands before this notice.
     Copied(JobName),
     /// VIEW: the view of a linearizable shard, and the slots of its master's copy.
-    #[doc(hidden)]
-    View { view: Box<crate::views::View>, slots: SlotSet },
+    View {
+        /// The view itself.
+        view: Box<crate::views::View>,
+        /// The slots of its shard.
+        slots: SlotSet,
+    },
 }
 
 impl Notice {
@@ -368,6 +371,5 @@ pub enum JobEffect {
         message: Box<str>,
     },
     /// Something for the views of linearizable shards.
-    #[doc(hidden)]
     View(crate::views::Effect),
 }

@@ -25,24 +25,18 @@
 
 mod agreement;
 mod atomic;
-#[doc(hidden)]
 pub mod broken;
 mod choices;
 mod epochs;
 mod journal;
-#[doc(hidden)]
 pub mod membership;
 mod old_copies;
-#[doc(hidden)]
 pub mod outcome;
-#[doc(hidden)]
 pub mod rebuild;
 mod removal;
 mod repair;
-#[doc(hidden)]
 pub mod restart;
 mod script;
-#[doc(hidden)]
 pub mod sighting;
 mod slot_move;
 

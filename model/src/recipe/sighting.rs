@@ -40,10 +40,8 @@ pub struct Sighting {
     /// Whether each write is on its disk before the reply.
     pub is_durable: bool,
     /// How many of its keys have a time to live.
-    #[doc(hidden)]
     pub volatile_keys: usize,
     /// How many keys it has deleted since its start, because they had expired.
-    #[doc(hidden)]
     pub expired_keys: usize,
 }
 
@@ -185,7 +183,6 @@ pub fn needs_comparison(replica: NodeId, nodes: &Sightings) -> bool {
 
 /// Whether a takeover is the first choice for a replica that [is ahead](is_ahead_of_master). It loses the
 /// writes that the master has accepted since its restart.
-#[doc(hidden)]
 pub fn should_take_over(replica: NodeId, nodes: &Sightings) -> bool {
     let (Some(own), Some(master)) = (nodes.get(&replica), nodes.get(&leader(replica, nodes))) else {
         return true;
@@ -197,7 +194,6 @@ pub fn should_take_over(replica: NodeId, nodes: &Sightings) -> bool {
 
 /// Whether `before` shows the same processes as `now` in the same roles, and no replica among them
 /// that is ahead. The keys that their master has lost since then were deleted on purpose.
-#[doc(hidden)]
 pub fn had_none_ahead(before: &Sightings, now: &Sightings) -> bool {
     now.iter().all(|(id, it)| {
         before.get(id).is_some_and(|was| {

@@ -171,7 +171,6 @@ pub fn time_limit_ms(subject: Subject, node_timeout_ms: u64, imported_bytes: u64
 
 /// Whether a MIGRATE must ask the replicas again although they have confirmed it. Writes to its slot wait only
 /// until `writes_wait_until_ms`, and the answer says nothing about those that were let in since.
-#[doc(hidden)]
 pub const fn is_outdated(is_confirmed: bool, writes_wait_until_ms: i64, now_ms: i64) -> bool {
     is_confirmed && writes_wait_until_ms <= now_ms
 }
@@ -293,7 +292,6 @@ impl Stream {
     }
 
     /// Adds the name that the server has given, if any. Its address does not count then.
-    #[doc(hidden)]
     #[must_use]
     pub fn of_node(self, node: Option<NodeId>) -> Self {
         Self { node, ..self }

@@ -44,7 +44,6 @@
 //! ```
 
 pub(crate) mod admission;
-#[doc(hidden)]
 pub mod commit;
 pub mod conf;
 pub mod confirmation;

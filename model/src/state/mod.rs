@@ -182,12 +182,6 @@ impl NodeState {
         &self.recent_imports
     }
 
-    /// The former name of [`Self::recent_imports`].
-    #[deprecated = "use `recent_imports`"]
-    pub fn settling(&self) -> &BTreeMap<Slot, NodeId> {
-        self.recent_imports()
-    }
-
     /// Slots without an owner, each with the master that has left it. The rule
     /// [`crate::Rules::former_owners_count`] needs them.
     pub fn former_owners(&self) -> &BTreeMap<Slot, NodeId> {

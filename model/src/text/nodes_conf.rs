@@ -62,7 +62,6 @@ pub fn handovers(text: &[u8]) -> Vec<String> {
 }
 
 /// Returns the value for [`NodeState::load_views`](crate::NodeState::load_views), if the file has one.
-#[doc(hidden)]
 pub fn views(text: &[u8]) -> Option<String> {
     let of_own_line = text.split(|&b| b == b'\n').find_map(|line| line.strip_prefix(b"views "));
     of_own_line

@@ -43,7 +43,6 @@ impl NodeState {
 
     /// Returns an input if a command has to wait. The shell gives it at each cron, for a limited time. After
     /// that the command says why it is refused.
-    #[doc(hidden)]
     pub fn view_input_before(
         &self,
         command: &Command,

@@ -20,7 +20,6 @@ impl NodeState {
     }
 
     /// Returns why this node has the setting and no view yet.
-    #[doc(hidden)]
     pub fn first_view_waits_for(&self) -> Option<String> {
         let views = self.views.as_ref().filter(|views| views.is_wanted && views.shard.is_none())?;
         let lacks_consent =

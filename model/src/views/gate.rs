@@ -52,7 +52,6 @@ impl NodeState {
     /// Returns what the gate needs. The shell passes it on after each step, before any effect. A node
     /// whose nodes.conf is not `is_saved` confirms nothing, because a restart could forget its slots. Nor does a
     /// restarted member, whose report has to stay true.
-    #[doc(hidden)]
     pub fn duty(&self, is_saved: bool) -> Duty {
         let Some(views) = &self.views else { return Duty::default() };
         let outside = Duty { copy: views.copy, is_replica: !self.is_master(), ..Duty::default() };

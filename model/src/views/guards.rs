@@ -77,13 +77,11 @@ impl NodeState {
     }
 
     /// Whether the copy of this node has a name.
-    #[doc(hidden)]
     pub fn has_named_copy(&self) -> bool {
         self.own_copy().copy != 0
     }
 
     /// Returns the name of the copy of this node, or 0.
-    #[doc(hidden)]
     pub fn name_of_copy(&self) -> u64 {
         self.own_copy().copy
     }
@@ -151,7 +149,6 @@ impl NodeState {
     }
 
     /// Whether a ballot keeps this master from opening the record of a hand-over.
-    #[doc(hidden)]
     pub fn is_choosing_view(&self) -> bool {
         self.own_record().is_some_and(|record| record.promised > 0)
     }

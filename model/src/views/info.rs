@@ -23,7 +23,6 @@ pub enum Membership {
 
 impl NodeState {
     /// Returns what this node is in its shard, if that is linearizable.
-    #[doc(hidden)]
     pub fn membership(&self) -> Option<Membership> {
         let may_join = |id: &NodeId| {
             self.peer(id).is_some_and(|peer| peer.master == Some(self.me))
@@ -82,7 +81,6 @@ impl NodeState {
     }
 
     /// Returns the further lines of CLUSTER INFO. A node that has nothing to do with views has none.
-    #[doc(hidden)]
     pub fn view_info(&self, is_current: bool) -> String {
         if !self.speaks_of_views() {
             return String::new();

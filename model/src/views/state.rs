@@ -137,19 +137,16 @@ impl NodeState {
     }
 
     /// Returns the latest view that this node knows of its shard, if that is linearizable.
-    #[doc(hidden)]
     pub fn shard_view(&self) -> Option<&View> {
         self.own_record().map(|record| &record.view)
     }
 
     /// Whether this node has the setting `cluster-linearizable`.
-    #[doc(hidden)]
     pub fn wants_views(&self) -> bool {
         self.views.as_ref().is_some_and(|views| views.is_wanted)
     }
 
     /// Whether this node has heard of views at all.
-    #[doc(hidden)]
     pub fn knows_views(&self) -> bool {
         self.views.is_some()
     }
@@ -159,7 +156,6 @@ impl NodeState {
     }
 
     /// Whether the copy of this node is a member of the latest view that it knows.
-    #[doc(hidden)]
     pub fn is_member(&self) -> bool {
         self.shard_view().is_some_and(|view| view.members().any(|member| member == self.own_copy()))
     }

@@ -64,7 +64,6 @@ impl fmt::Display for Stop {
 
 impl NodeState {
     /// Returns why the shard of this node does not serve, as far as it can tell.
-    #[doc(hidden)]
     pub fn stop(&self) -> Option<Stop> {
         let (views, view) = (self.views.as_ref()?, self.shard_view()?);
         let is_stuck = || self.is_choosing_view() || view.members().any(|member| !self.reaches(&member.node));

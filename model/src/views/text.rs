@@ -240,7 +240,6 @@ impl fmt::Display for Views {
 impl NodeState {
     /// Returns the line of nodes.conf with my views, or `None` if there is nothing to save. A server that does
     /// not know the views must not start with a part in them, so that line is one that it refuses.
-    #[doc(hidden)]
     pub fn saved_views(&self) -> Option<String> {
         let views = self
             .views
@@ -258,7 +257,6 @@ impl NodeState {
     ///
     /// # Errors
     /// If it is damaged, or of a later version.
-    #[doc(hidden)]
     pub fn load_views(&mut self, text: &str) -> Result<(), String> {
         let (views, restart) =
             self.parse_views(text).ok_or("the views are damaged, or of a later version")?;

@@ -15,6 +15,3 @@ pub(crate) use accept::{listen, listen_unix};
 pub(crate) use busy::attend;
 pub use descriptors::{AcceptErrors, MAX_STRANGERS};
 pub(crate) use rounds::start_rounds;
-
-#[doc(hidden)]
-pub use crate::released::clients::*;

@@ -54,14 +54,14 @@ use tokio::task::AbortHandle;
 use crate::config::{Config, Key, key};
 use crate::data::{Candidates, EncodingLimits, Garbage, Keyspace, Lazy, Notices};
 use crate::io_threads::IoThreads;
-use crate::net::Listener;
 use crate::net::tls::Tls;
+use crate::net::{Listener, SocketCache};
 use crate::observe::{Latency, Level, Log, Rates, SlowLog, Stats, random_hex, unix_micros};
+use crate::persistence::{Aof, Loaded, Loading, Saves};
+use crate::replication::Replication;
 use crate::resp::Args;
 use crate::trace::Tracer;
 
-#[doc(hidden)]
-pub use crate::released::engine::*;
 pub use blocked::{Awaited, Blocked, KeyWait, Queues, Serve, Unblocked, Waiting};
 pub use call::Call;
 pub use clients::{Clients, Place};
@@ -365,7 +365,6 @@ pub trait ClusterHook {
     }
 
     /// Returns what this node is in its linearizable shard.
-    #[doc(hidden)]
     fn place_in_view(&self) -> Option<slotproof_model::views::Membership> {
         None
     }

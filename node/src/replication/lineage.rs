@@ -1,11 +1,9 @@
 //! Drives the [`Lineage`] of the model, which takes all decisions about histories and offsets.
 
-use std::sync::OnceLock;
-
 use slotproof_model::shard::{Event, Lineage, Origin, Outcome, Own, OwnWrites, Seed, Stream, file_report};
 use slotproof_model::{FileReport, Progress};
 
-use super::{Backlog, History, Replication};
+use super::{Backlog, Replication};
 use crate::disk::boot_number;
 use crate::engine::Server;
 use crate::observe::{random_hex, unix_micros};
@@ -15,8 +13,6 @@ use crate::trace::{ShardEvent, Tracer};
 #[derive(Debug)]
 pub(super) struct Driven {
     state: Lineage,
-    /// The result of [`Replication::history`], until the next step.
-    shown: OnceLock<History>,
     /// The seed of the first state.
     first: Seed,
     pub(super) own_writes: OwnWrites,
@@ -41,13 +37,7 @@ impl Driven {
 impl Default for Driven {
     fn default() -> Self {
         let first = seed();
-        Self {
-            state: Lineage::new(first),
-            shown: OnceLock::new(),
-            first,
-            own_writes: OwnWrites::default(),
-            changes: 0,
-        }
+        Self { state: Lineage::new(first), first, own_writes: OwnWrites::default(), changes: 0 }
     }
 }
 
@@ -61,11 +51,6 @@ impl Replication {
     /// The history to which the data belongs, and the role of this server in it.
     pub(crate) fn lineage(&self) -> &Lineage {
         &self.lineage.state
-    }
-
-    /// The ids under which the stream can be continued.
-    pub fn history(&self) -> &History {
-        self.lineage.shown.get_or_init(|| History(self.lineage().history().clone()))
     }
 }
 
@@ -107,7 +92,6 @@ impl Server<'_> {
             false => replication.lineage.state.step(&mut stream, event),
             true => replication.lineage.traced_step(&mut stream, event, &self.control.trace),
         };
-        replication.lineage.shown.take();
         if stream != before {
             (replication.position, replication.backlog) =
                 (stream.offset, stream.backlog_start.map(Backlog::new));

@@ -37,7 +37,6 @@ use crate::engine::{Close, Control, Pause, Place, Server, Shared};
 use crate::persistence::StreamPosition;
 use crate::resp::OwnedArgs;
 
-pub use crate::released::replication::*;
 pub use backlog::Backlog;
 pub(crate) use blocks::BLOCKS_CAPABILITY;
 pub(crate) use copy_from_replica::copy_from_replica;

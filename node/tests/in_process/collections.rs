@@ -54,8 +54,7 @@ fn numbers_keep_their_text() {
     all.iter().for_each(|text| list.push(End::Right, text));
     for left in (1..=all.len()).rev().step_by(7) {
         list.keep(0, left);
-        // These texts are borrowed all at once.
-        assert!(Vec::from_iter(list.iter()).into_iter().eq(all[..left].iter().map(String::as_bytes)));
+        assert!(list.elements().eq(all[..left].iter().map(String::as_bytes)));
         assert!(list.elements().rev().eq(all[..left].iter().rev()));
     }
 }

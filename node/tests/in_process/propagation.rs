@@ -81,12 +81,12 @@ pub(super) fn members(value: ValueRef<'_>) -> Vec<String> {
     let text = |bytes: &[u8]| bytes.escape_ascii().to_string();
     let mut all: Vec<String> = match value {
         ValueRef::Str(s) => return vec![text(&s.bytes())],
-        ValueRef::List(list) => return list.iter().map(text).collect(),
+        ValueRef::List(list) => return list.elements().map(|e| text(&e)).collect(),
         ValueRef::Set(set) => set.iter().map(|m| text(&m)).collect(),
         ValueRef::Hash(hash) => {
-            hash.iter().map(|(f, v)| format!("{}={} {:?}", text(f), text(v), hash.expiry(f))).collect()
+            hash.fields().map(|(f, v)| format!("{}={} {:?}", text(&f), text(&v), hash.expiry(&f))).collect()
         }
-        ValueRef::Zset(zset) => zset.iter().map(|(m, score)| format!("{}={score}", text(m))).collect(),
+        ValueRef::Zset(zset) => zset.members().map(|(m, score)| format!("{}={score}", text(&m))).collect(),
         ValueRef::Stream(stream) => return parts(stream),
     };
     all.sort();

@@ -67,9 +67,6 @@ pub(crate) use survey::{enter, ranges_text, set_of};
 pub use work::Work;
 pub(crate) use work::{bytes, duration};
 
-// The released paths.
-pub use crate::admin::operate::{Create, add_node, create, del_node, failover};
-
 /// The greatest number of slots that get a line each, in a proposal and after a job.
 pub const MAX_LISTED_SLOTS: usize = 64;
 
@@ -274,11 +271,3 @@ pub(crate) fn within(limit: Duration, mut so: impl FnMut() -> io::Result<bool>) 
         std::thread::park_timeout(PAUSE);
     }
 }
-
-/// The former name of [`MoveOptions`].
-#[deprecated = "use `MoveOptions`"]
-pub type Moving = MoveOptions;
-
-/// The former name of [`NodeFilter`].
-#[deprecated = "use `NodeFilter`"]
-pub type Which = NodeFilter;

@@ -96,9 +96,6 @@ pub use theorem::{Assumption, Theorem};
 pub use tried::{Cause, Finding, Harm, Tried};
 pub(crate) use unmodified::replaced_targets;
 
-// The released path.
-pub use crate::admin::operate::carry_out;
-
 const TAKEOVER: &str = "A takeover gives the guarantee of a linearizable shard up, until all nodes of that shard \
     have heard of it. A member needs none: use --force";
 const MEMBER_STAYS: &str = "the new master does not fail permanently while it is the only member";

@@ -9,9 +9,7 @@ mod chart;
 mod etcd;
 mod job;
 mod large;
-#[doc(hidden)]
 pub mod life;
-#[doc(hidden)]
 pub mod linearizable;
 mod moves;
 mod relay;

@@ -87,7 +87,6 @@ pub fn compare(
 }
 
 /// Like [`compare`], for a rebalance that fills a fourth shard. The cluster has `keys` keys of mixed types.
-#[doc(hidden)]
 pub fn compare_rebalance(
     tool: &Path,
     servers: &[Contestant],

@@ -103,14 +103,6 @@ pub(super) use property::Test;
 pub use report::{Bottoms, Counterexample, Finding, LargerBottom, Outcome, Path, PathStep, Report, Verdict};
 pub use spread::{Division, Mesh, Spread, Work};
 pub use storage::{Shortage, Storage, StorageError};
-
-/// The former name of [`Property`].
-#[deprecated = "use `Property`"]
-pub type Claim<M> = Property<M>;
-
-/// The former name of [`PathStep`].
-#[deprecated = "use `PathStep`"]
-pub type Step<M> = PathStep<M>;
 pub(super) use table::{Interner, Mix, Table};
 
 /// A model that [`Explorer`] can explore. It says what a step is worth for fairness, when a state

@@ -9,7 +9,6 @@ mod text;
 
 use std::fmt;
 
-#[doc(hidden)]
 pub use text::named_versions;
 pub use text::{TextError, Told, ToldStep, VERSION, read, version_line};
 

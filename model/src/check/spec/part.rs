@@ -140,7 +140,6 @@ static OF_VIEWS: LazyLock<[Part; 3]> = LazyLock::new(|| {
 impl Part {
     /// Returns what a solver has to prove of a linearizable shard: `views`, `first` for its first view, and
     /// `compare` for its restarts.
-    #[doc(hidden)]
     pub fn of_views() -> Vec<Self> {
         OF_VIEWS.to_vec()
     }

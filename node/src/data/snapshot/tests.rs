@@ -64,7 +64,7 @@ impl SnapshotSink for Taken {
                 *text = [&**text, bytes].concat().into();
             }
             (ValuePart::Elements(some), Value::List(list)) => {
-                some.iter().for_each(|element| list.push(End::Right, element));
+                some.elements().for_each(|element| list.push(End::Right, element));
             }
             (ValuePart::Member(member), Value::Set(set)) => assert!(set.add(member, &limits)),
             (ValuePart::Field(field, value), Value::Hash(hash)) => {

@@ -576,7 +576,8 @@ mod tests {
                 };
                 assert!(same && hash.len() == map.len());
             }
-            map.iter().all(|(f, v)| hash.get(f) == Some(v)) && hash.iter().all(|(f, v)| map.get(f).is_some_and(|w| w == v))
+            map.iter().all(|(f, v)| hash.value(f).is_some_and(|w| w == v))
+                && hash.fields().all(|(f, v)| map.get(&*f).is_some_and(|w| v == w))
         }
     }
 }

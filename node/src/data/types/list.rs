@@ -345,7 +345,7 @@ mod tests {
     }
 
     fn text(list: &List) -> String {
-        list.iter().map(|e| e[0] as char).collect()
+        list.elements().map(|e| e[0] as char).collect()
     }
 
     #[test]
@@ -365,11 +365,11 @@ mod tests {
     #[test]
     fn indexes_count_from_both_ends() {
         let l = list("abc");
-        assert_eq!(l.get(0), Some(&b"a"[..]));
-        assert_eq!(l.get(-1), Some(&b"c"[..]));
-        assert_eq!(l.get(3), None);
-        assert_eq!(l.get(-4), None);
-        assert_eq!(l.get(i64::MIN), None);
+        assert_eq!(l.element(0).as_deref(), Some(&b"a"[..]));
+        assert_eq!(l.element(-1).as_deref(), Some(&b"c"[..]));
+        assert_eq!(l.element(3).as_deref(), None);
+        assert_eq!(l.element(-4).as_deref(), None);
+        assert_eq!(l.element(i64::MIN).as_deref(), None);
     }
 
     #[test]
@@ -414,10 +414,10 @@ mod tests {
             assert_eq!(long.chunks.iter().map(Chunk::count).sum::<usize>(), list.len());
         }
         assert_eq!((list.len(), list.is_empty()), (model.len(), model.is_empty()));
-        assert!(list.iter().eq(model.iter().map(|e| &e[..])));
-        assert!(list.iter().rev().eq(model.iter().rev().map(|e| &e[..])));
-        assert_eq!(list.peek(End::Left), model.front().map(|e| &e[..]));
-        assert_eq!(list.peek(End::Right), model.back().map(|e| &e[..]));
+        assert!(list.elements().eq(model.iter().map(|e| &e[..])));
+        assert!(list.elements().rev().eq(model.iter().rev().map(|e| &e[..])));
+        assert_eq!(list.element(0).as_deref(), model.front().map(|e| &e[..]));
+        assert_eq!(list.element(-1).as_deref(), model.back().map(|e| &e[..]));
     }
 
     crate::seeded::quickcheck! {
@@ -500,9 +500,9 @@ mod tests {
                     },
                     _ => {
                         let to = (place + usize::from(b)).min(len);
-                        assert!(list.range(place, to).eq(model.range(place..to).map(|e| &e[..])));
-                        assert!(list.range(place, to).rev().eq(model.range(place..to).rev().map(|e| &e[..])));
-                        assert_eq!(list.get(index), model.get(place).map(|e| &e[..]));
+                        assert!(list.elements_in(place, to).eq(model.range(place..to).map(|e| &e[..])));
+                        assert!(list.elements_in(place, to).rev().eq(model.range(place..to).rev().map(|e| &e[..])));
+                        assert_eq!(list.element(index).as_deref(), model.get(place).map(|e| &e[..]));
                         let copy = list.clone();
                         check(&copy, &model);
                         assert_eq!(copy, list);

@@ -29,7 +29,6 @@ pub(crate) use directives::Tls;
 pub(crate) use errors::log_failure;
 pub use errors::{is_alert, is_tls_error};
 use files::Identity;
-#[doc(hidden)]
 pub use files::judge_files;
 pub(crate) use session::Session;
 use suites::Protocols;

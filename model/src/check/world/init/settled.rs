@@ -50,7 +50,6 @@ impl Scenario {
     ///
     /// # Errors
     /// If the scenario is wrong.
-    #[doc(hidden)]
     pub fn can_settle(&self) -> Result<bool, ScenarioError> {
         let start = |scenario: Self| {
             let world = World::new(scenario)?;

@@ -252,7 +252,6 @@ impl World {
     }
 
     /// Returns whether a partition separates two nodes.
-    #[doc(hidden)]
     pub fn separates(&self, s: &WorldState, a: usize, b: usize) -> bool {
         self.is_split(s, a, b)
     }

@@ -95,13 +95,11 @@ impl Judged {
 
     /// Returns the result for a reader. Unlike [`Self::word`], it says of a forbidden state that it
     /// `happens` or `never happens`.
-    #[doc(hidden)]
     pub fn in_words(&self) -> &'static str {
         self.standing.in_words(self.asks)
     }
 
     /// Returns the meaning and the code of a property, or the name of a question.
-    #[doc(hidden)]
     pub fn title(&self) -> String {
         if self.asks.is_some() { self.name.clone() } else { property_in_words(&self.name) }
     }
