@@ -7,7 +7,6 @@ use std::mem::ManuallyDrop;
 use std::ops::{Deref, DerefMut, Range};
 use std::ptr::NonNull;
 
-use super::element::forget_lent;
 use crate::memory;
 use crate::memory::defrag::{self, Defrag};
 
@@ -99,7 +98,6 @@ impl Bytes {
     /// `old` must be the start of their record, and `new` that of a whole copy, which replaces it.
     pub(super) unsafe fn follow_record(&mut self, old: NonNull<u8>, new: NonNull<u8>) {
         if let Self::Embedded(buffer) = self {
-            forget_lent(buffer);
             // SAFETY: the bytes have the same offset in both records.
             buffer.start = unsafe { new.offset({ buffer.start }.offset_from(old)) };
         }
@@ -141,16 +139,6 @@ impl DerefMut for Bytes {
     }
 }
 
-impl Drop for Bytes {
-    fn drop(&mut self) {
-        match self {
-            Self::Inline(_, bytes) => forget_lent(bytes),
-            Self::Embedded(buffer) => forget_lent(buffer),
-            Self::Heap(_) => {}
-        }
-    }
-}
-
 /// The parts of a `Box<[u8]>` of less than 2^40 bytes, which this buffer owns.
 #[derive(Debug)]
 #[repr(C, packed)]
@@ -183,7 +171,6 @@ impl Buffer {
 
     /// Returns the bytes, and leaves an empty buffer.
     fn take(&mut self) -> Vec<u8> {
-        forget_lent(self);
         let old = ManuallyDrop::new(std::mem::take(self));
         // SAFETY: these are the parts of a box. `old` is not dropped, so nothing else frees it.
         unsafe { Box::from_raw(old.slice().as_ptr()) }.into_vec()

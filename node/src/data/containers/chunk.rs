@@ -107,7 +107,7 @@ fn read(bytes: &[u8]) -> Element<'_> {
         [head, text @ .., _] if *head < LONG => Element::text(text),
         [first @ NUMBER..=u8::MAX, lower @ .., last] => {
             let highest = i64::from((first << 4 | last & 0x0f).cast_signed());
-            Element::number(bytes, lower.iter().rev().fold(highest, |n, &byte| n << 8 | i64::from(byte)))
+            Element::number(lower.iter().rev().fold(highest, |n, &byte| n << 8 | i64::from(byte)))
         }
         _ => {
             let width = 2 + bytes[1..].iter().take_while(|byte| **byte & 0x80 != 0).count();

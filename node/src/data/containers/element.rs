@@ -1,18 +1,13 @@
 //! The elements of lists and small collections. A decimal integer is stored in binary form, so its
 //! text exists only while it is read.
 
-#![allow(unsafe_code)]
-
 use std::borrow::Cow;
-use std::collections::{BTreeMap, HashSet};
+use std::collections::HashSet;
 use std::fmt;
 use std::ops::Deref;
-use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use ahash::RandomState;
 
-use crate::data::snapshot::rest::lock;
 use crate::resp::parse_i64;
 
 /// The bytes of an element, a member, a field or a value of a collection.
@@ -92,44 +87,16 @@ impl<'a> Element<'a> {
         Self { stored, digits: [0; 20], len: 0 }
     }
 
-    /// Returns the number `n`, which the bytes `stored` encode.
-    pub(super) fn number(stored: &'a [u8], n: i64) -> Self {
+    pub(super) fn number(n: i64) -> Self {
         let (mut digits, mut buffer) = ([0; 20], itoa::Buffer::new());
         let text = buffer.format(n).as_bytes();
         digits[..text.len()].copy_from_slice(text);
-        Self { stored, digits, len: text.len() as u8 }
+        Self { stored: &[], digits, len: text.len() as u8 }
     }
 
-    /// Returns the text for as long as the collection is borrowed. The text of a number then takes
-    /// memory until its buffer is freed, so only released functions call this for numbers.
-    pub(crate) fn lend(self) -> &'a [u8] {
-        if self.len == 0 {
-            return self.stored;
-        }
-        HAS_LENT.store(true, Ordering::Relaxed);
-        let mut lent = lock(&LENT);
-        let text = lent.entry(self.stored.as_ptr().addr()).or_default();
-        if **text != *self {
-            *text = self.to_vec();
-        }
-        // SAFETY: the text is freed only when another number is stored at this address, or when
-        // `forget_lent` borrows the address alone. Neither happens while `stored` is borrowed.
-        unsafe { std::slice::from_raw_parts(text.as_ptr(), text.len()) }
-    }
-}
-
-/// The texts that [`Element::lend`] has made, by the addresses of their numbers.
-static LENT: Mutex<BTreeMap<usize, Vec<u8>>> = Mutex::new(BTreeMap::new());
-static HAS_LENT: AtomicBool = AtomicBool::new(false);
-
-/// Frees the texts that were lent for the numbers in these bytes.
-#[inline]
-pub(super) fn forget_lent(bytes: &mut [u8]) {
-    if HAS_LENT.load(Ordering::Relaxed) {
-        let (mut lent, start) = (lock(&LENT), bytes.as_mut_ptr().addr());
-        while let Some((&address, _)) = lent.range(start..start + bytes.len()).next() {
-            lent.remove(&address);
-        }
+    /// Returns the text for as long as the collection is borrowed, unless it is stored as a number.
+    pub(crate) fn stored_text(self) -> Option<&'a [u8]> {
+        (self.len == 0).then_some(self.stored)
     }
 }
 

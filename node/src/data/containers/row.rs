@@ -60,11 +60,7 @@ impl<'a> Item<'a> {
 
     #[inline]
     pub(crate) fn element(self) -> Element<'a> {
-        if self.is_number {
-            Element::number(self.bytes, signed(self.bytes))
-        } else {
-            Element::text(self.bytes)
-        }
+        if self.is_number { Element::number(signed(self.bytes)) } else { Element::text(self.bytes) }
     }
 
     /// Compares the item with an element. One byte tells most of them apart.

@@ -14,6 +14,7 @@ use ahash::RandomState;
 
 use super::SnapshotSink;
 use super::large::{Outline, ValuePart};
+use crate::data::Element;
 use crate::data::garbage::Garbage;
 use crate::data::types::hash::Hash;
 use crate::data::types::list::{End, List};
@@ -69,10 +70,11 @@ pub(crate) fn lock<T: ?Sized>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 /// collection stores numbers as text.
 pub(crate) fn members<'v>(value: ValueRef<'v>, end: usize) -> Box<dyn Iterator<Item = ValuePart<'v>> + 'v> {
     let places = (0..end).rev();
+    let text = |element: Element<'v>| element.stored_text().expect("a table stores only texts");
     match value {
         ValueRef::Hash(hash) => {
             let fields = places.filter_map(move |place| hash.field_at(place));
-            Box::new(fields.map(|(field, value)| ValuePart::Field(field.lend(), value.lend())))
+            Box::new(fields.map(move |(field, value)| ValuePart::Field(text(field), text(value))))
         }
         ValueRef::Set(set) => Box::new(places.filter_map(move |place| match set.at(place)? {
             Cow::Borrowed(member) => Some(ValuePart::Member(member)),
@@ -80,7 +82,7 @@ pub(crate) fn members<'v>(value: ValueRef<'v>, end: usize) -> Box<dyn Iterator<I
         })),
         ValueRef::Zset(zset) => {
             let members = zset.members_in(0, end, true);
-            Box::new(members.map(|(member, score)| ValuePart::Scored(member.lend(), score)))
+            Box::new(members.map(move |(member, score)| ValuePart::Scored(text(member), score)))
         }
         ValueRef::Str(_) | ValueRef::List(_) | ValueRef::Stream(_) => Box::new(std::iter::empty()),
     }
