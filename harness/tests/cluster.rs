@@ -6,6 +6,7 @@ mod ports;
 use std::io;
 
 use crate::support::{slotproof, tool};
+use slotproof::admin::planner::Strategy;
 use slotproof::admin::resp::Value;
 use slotproof::lab::client::Client;
 use slotproof::lab::cluster::{Cluster, Node};
@@ -39,7 +40,7 @@ fn a_client_is_sent_where_its_key_is() -> io::Result<()> {
 #[test]
 fn a_reshard_under_load_survives_its_operator_and_a_master_and_conforms() -> io::Result<()> {
     let plan = Plan { keys: 4000, slots: 60, clients: 4, seed: 7 };
-    let demo = run(tool(), plan, |_| {})?;
+    let demo = run(tool(), plan, Strategy::KeyByKey, |_| {})?;
     assert_eq!(demo.verdict.violations, [], "seed {}", plan.seed);
     assert_eq!(demo.slots_at_target, 60);
     assert!(demo.verdict.confirmed > 0, "replicas have confirmed changes");

@@ -6,10 +6,9 @@ mod harmless;
 use std::ops::ControlFlow;
 use std::{fmt, io};
 
-use slotproof::admin::manager::{Console, PlanFirst, Progress, Rebalance, Way, is_doubt};
-use slotproof::admin::operate::{
-    FixOptions, MigrationOptions, del_node, failover, fix_with, move_slots, rebalance,
-};
+use slotproof::admin::manager::{Console, Progress, Rebalance, Way, is_doubt};
+use slotproof::admin::operate::{FixOptions, del_node, failover, fix, move_slots, rebalance};
+use slotproof::admin::planner::{MoveOptions, PlanFirst};
 use slotproof::admin::reshard::{Access, Move, MoveStep, Operator};
 use slotproof::admin::resp::Value;
 use slotproof::lab::cluster::{Cluster, Node, Program, wait_for};
@@ -60,8 +59,7 @@ fn with_replica(program: &Program) -> io::Result<(Cluster, [String; 4])> {
 }
 
 fn move_slot(console: &mut dyn Console, slot: u16, to: &str) -> io::Result<()> {
-    let mut options = MigrationOptions::default();
-    options.moves.plan_first = PlanFirst::Nothing;
+    let options = MoveOptions { plan_first: PlanFirst::Nothing, ..MoveOptions::default() };
     move_slots(console, to, &Access::default(), (&[slot], to), &options)
 }
 
@@ -93,7 +91,7 @@ fn a_second_run_waits_for_the_first() -> io::Result<()> {
     let mut rival = cluster.nodes[0].connect()?;
     rival.ask(&["SUBSCRIBE", "slotproof:claim"])?;
     let mut console = At("Another run is changing", Some(|| rival.ask(&["UNSUBSCRIBE"]).map(drop)));
-    failover(&mut console, &replica, Way::Agreed, &Access::default())?;
+    failover(&mut console, &replica, Way::Agreed, &Access::default(), &Default::default())?;
     assert!(console.1.is_none());
     Ok(())
 }
@@ -102,7 +100,9 @@ fn a_second_run_waits_for_the_first() -> io::Result<()> {
 fn a_replica_keeps_its_keys_if_its_master_fails_before_the_reset() -> io::Result<()> {
     let (mut cluster, [master, entry, _, replica]) = with_replica(&slotproof())?;
     let mut console = At("CLUSTER RESET", Some(|| cluster.nodes[0].terminate().map(drop)));
-    let error = del_node(&mut console, &entry, &replica, &Access::default()).unwrap_err().to_string();
+    let error = del_node(&mut console, &entry, &replica, &Access::default(), &Default::default())
+        .unwrap_err()
+        .to_string();
     assert!(error.contains(&format!("{master} has stopped answering")), "{error}");
     assert!(error.contains(&format!("{replica} has a copy with 1 key")), "{error}");
     assert!(has_key(&cluster.nodes[3])?);
@@ -114,7 +114,8 @@ fn a_replica_keeps_its_keys_if_its_master_fails_before_the_reset() -> io::Result
 fn a_replica_that_is_promoted_meanwhile_is_not_forgotten() -> io::Result<()> {
     let (cluster, [_, entry, _, replica]) = with_replica(&slotproof())?;
     let mut console = At("CLUSTER FORGET", Some(|| cluster.nodes[3].fail_over()));
-    let error = del_node(&mut console, &entry, &replica, &Access::default()).unwrap_err();
+    let error =
+        del_node(&mut console, &entry, &replica, &Access::default(), &Default::default()).unwrap_err();
     assert!(error.to_string().contains("has become a master"), "{error}");
     assert!(cluster.all(|node| Ok(node.view()?.len() == 4))?);
     Ok(())
@@ -353,8 +354,8 @@ fn a_write_while_a_move_is_taken_back_denies_success() -> io::Result<()> {
     source.ask(&format!("MIGRATE 127.0.0.1 {} {} 0 60000", target.port, key_of(1, 0)))?;
     let mut options = FixOptions::default();
     options.take_back = true;
-    let error = fix_with(&mut Deleting(source), &entry, &Access::default(), &options, &Default::default())
-        .unwrap_err();
+    let error =
+        fix(&mut Deleting(source), &entry, &Access::default(), &options, &Default::default()).unwrap_err();
     assert!(is_doubt(&error) && error.to_string().contains("Slot 1 may lack deletions"), "{error}");
     assert!(has_key(source)?);
     Ok(())

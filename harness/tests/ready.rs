@@ -3,9 +3,9 @@
 
 use std::{fmt, io};
 
-use slotproof::admin::manager::{Console, PlanFirst, Progress};
-use slotproof::admin::operate::{self, MigrationOptions, ReplaceOptions};
-use slotproof::admin::planner::Strategy;
+use slotproof::admin::manager::{Console, Progress};
+use slotproof::admin::operate::{self, ReplaceOptions};
+use slotproof::admin::planner::{MoveOptions, PlanFirst, Strategy};
 use slotproof::admin::reshard::Access;
 use slotproof::admin::resp::{Value, info_field};
 use slotproof::lab::cluster::{Cluster, Node, Program};
@@ -258,8 +258,8 @@ impl Console for At<'_> {
 
 /// Moves 100 slots to the second master, and returns the error.
 fn stopped_move(cluster: &Cluster, strategy: Strategy, mut console: At<'_>) -> String {
-    let mut options = MigrationOptions::default();
-    (options.moves.plan_first, options.moves.plan_time) = (PlanFirst::WithoutFaults, LIMIT);
+    let mut options = MoveOptions::default();
+    (options.plan_first, options.plan_time) = (PlanFirst::WithoutFaults, LIMIT);
     options.strategy = strategy;
     let [from, to] = [0, 1].map(|n| cluster.nodes[n].address());
     let moved = operate::move_slots(

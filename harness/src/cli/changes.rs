@@ -5,9 +5,9 @@ use std::num::NonZeroU32;
 use std::time::Duration;
 
 use clap::Args;
-use slotproof::admin::manager::{Add, MoveOptions, PlanFirst, Rebalance, Reshard, Way};
-use slotproof::admin::operate::{Fix, FixOptions, MemberOptions, MigrationOptions};
-use slotproof::admin::planner::{AcceptedRisks, Strategy};
+use slotproof::admin::manager::{Add, Rebalance, Reshard, Way};
+use slotproof::admin::operate::{FixOptions, MemberOptions};
+use slotproof::admin::planner::{AcceptedRisks, MoveOptions, PlanFirst, Strategy};
 use slotproof::report::check::limits;
 
 use super::times;
@@ -109,13 +109,11 @@ impl Fixing {
         options.accept_misplaced = self.accept_misplaced;
         options.accept_empty_slots = self.accept_empty_slots;
         options.accept_old_files = self.accept_old_files;
-        options.accept_evictions = self.accept_evictions;
         options.new_addresses.clone_from(&self.node);
-        options.wanted = Fix {
-            search_multiple_owners: self.search_multiple_owners,
-            with_unreachable_masters: self.fix_with_unreachable_masters,
-        };
-        (options, MoveOptions { take_misplaced: self.take_misplaced, ..(&self.moves).into() })
+        options.search_multiple_owners = self.search_multiple_owners;
+        options.with_unreachable_masters = self.fix_with_unreachable_masters;
+        let Self { take_misplaced, accept_evictions, .. } = *self;
+        (options, MoveOptions { take_misplaced, accept_evictions, ..(&self.moves).into() })
     }
 }
 
@@ -258,18 +256,19 @@ pub(super) fn plan_first(accept_crashes: bool, no_plan: bool) -> PlanFirst {
 }
 
 impl Planning {
-    pub(super) fn options(&self, moves: &Moves) -> MigrationOptions {
-        let plan_first = plan_first(self.accept_crashes, self.no_plan);
-        let mut options = MigrationOptions::default();
-        options.moves = MoveOptions { plan_first, plan_time: self.plan_time, ..moves.into() };
-        options.stall_time = self.stall_time;
-        options.max_rate = self.max_rate.and_then(NonZeroU32::new);
-        options.accept_evictions = self.accept_evictions;
-        options.accepted = self.accepting.risks();
+    pub(super) fn options(&self, moves: &Moves) -> MoveOptions {
         // The library cannot tell a timeout that was given from its default.
         let has_timeout = self.migration == Strategy::Auto && moves.timeout.is_some();
-        options.strategy = if has_timeout { Strategy::KeyByKey } else { self.migration };
-        options
+        MoveOptions {
+            plan_first: plan_first(self.accept_crashes, self.no_plan),
+            plan_time: self.plan_time,
+            strategy: if has_timeout { Strategy::KeyByKey } else { self.migration },
+            stall_time: self.stall_time,
+            max_rate: self.max_rate.and_then(NonZeroU32::new),
+            accept_evictions: self.accept_evictions,
+            accepted: self.accepting.risks(),
+            ..moves.into()
+        }
     }
 }
 

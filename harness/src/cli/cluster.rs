@@ -226,7 +226,7 @@ fn work(console: &mut dyn Console, args: &Cluster) -> io::Result<()> {
         }
         Command::DelNode { words, discarding, .. } => match &words[..] {
             [entry @ .., node] => {
-                operate::del_node_with(console, &entry.join(":"), node, &access, &discarding.options())
+                operate::del_node(console, &entry.join(":"), node, &access, &discarding.options())
             }
             [] => Ok(()),
         },
@@ -234,21 +234,21 @@ fn work(console: &mut dyn Console, args: &Cluster) -> io::Result<()> {
             let options = how.plan.options(&how.moves);
             match how.named_slots() {
                 Some(slots) => operate::move_slots(console, &at.address(), &access, slots, &options),
-                None => operate::reshard_with(console, &at.address(), &access, &how.wanted(), &options),
+                None => operate::reshard(console, &at.address(), &access, &how.wanted(), &options),
             }
         }
         Command::Rebalance { at, how: Rebalancing { shares, plan, simulate, moves } } => {
             let wanted = Rebalance { simulate: *simulate, ..shares.wanted() };
             let how = plan.options(moves);
-            operate::rebalance_with(console, &at.address(), &access, &wanted, &how)
+            operate::rebalance(console, &at.address(), &access, &wanted, &how)
         }
         Command::Fix { at, how } => {
             let ((mut options, how), (entry, others)) = (how.options(), first_and_others(at));
             options.other_nodes = others;
-            operate::fix_with(console, &entry, &access, &options, &how)
+            operate::fix(console, &entry, &access, &options, &how)
         }
         Command::Failover { at, how, .. } => {
-            operate::failover_with(console, &at.address(), how.way(), &access, &how.discarding.options())
+            operate::failover(console, &at.address(), how.way(), &access, &how.discarding.options())
         }
         Command::Replace(wanted) => wanted.run(console, &access),
         Command::Backup(wanted) => wanted.run(console, &access),

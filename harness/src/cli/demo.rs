@@ -5,7 +5,7 @@ use std::thread::{Scope, ScopedJoinHandle};
 
 use clap::Args;
 use slotproof::admin::planner::Strategy;
-use slotproof::lab::demo::{DemoReport, Plan, run_with};
+use slotproof::lab::demo::{self, DemoReport, Plan};
 use slotproof::lab::torture::linearizable::lost_in_partition;
 use slotproof::report::check::limits::Limits;
 use slotproof::report::check::{Method, News, Run, Status, property_in_words};
@@ -87,7 +87,7 @@ fn all<'a>(args: &'a Demo, scope: &'a Scope<'a, '_>) -> Result<bool, Box<dyn std
         Plan { keys: args.keys, slots: args.slots.max(3), clients: args.clients.max(1), seed: args.seed };
     let (tell, told) = std::sync::mpsc::channel();
     let reshard = scope.spawn(move || {
-        run_with(&std::env::current_exe()?, plan, args.migration, |text| drop(tell.send(text.to_owned())))
+        demo::run(&std::env::current_exe()?, plan, args.migration, |text| drop(tell.send(text.to_owned())))
     });
     let mut good = true;
     out::line(

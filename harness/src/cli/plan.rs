@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use slotproof::admin::manager::{Reshard, is_doubt};
-use slotproof::admin::operate::{FixOptions, carry_out_with};
+use slotproof::admin::operate::{FixOptions, carry_out};
 use slotproof::admin::planner::{
     Answer, By, Change, Faults, Limits, MoveTerms, Repair, SavedCluster, Server, Strategy, Tool,
-    plan_repair_among, report_replacement, report_slots_with, report_with,
+    plan_repair_among, report_replacement, report_slots, report_with,
 };
 use slotproof::admin::reshard::Access;
 use slotproof::report::check::limits;
@@ -196,7 +196,7 @@ impl Plan {
                 let mut terms = MoveTerms::from(self.migration);
                 terms.accept_evictions = options.accept_evictions;
                 terms.accepted = options.accepted;
-                (options.moves.plan_time, if self.by == Tool::Slotproof { options.terms()? } else { terms })
+                (options.plan_time, if self.by == Tool::Slotproof { options.terms()? } else { terms })
             }
             What::Replace { how, .. } => (how.plan_time, self.migration.into()),
             _ => (self.max_time, self.migration.into()),
@@ -266,7 +266,7 @@ fn work(args: &Plan) -> io::Result<Exit> {
         What::Replace { .. } => report_replacement(&entry, node, &access, &limits),
         What::Reshard { how, .. } => match (how.named_slots(), &saved) {
             (Some(slots), Some(saved)) => saved.report_slots(slots, &limits, args.by, terms.strategy),
-            (Some(slots), None) => report_slots_with(&entry, &access, slots, &limits, args.by, terms),
+            (Some(slots), None) => report_slots(&entry, &access, slots, &limits, args.by, terms),
             _ if how.from.is_none() || how.to.is_none() => {
                 Err(io::Error::other("a plan asks no questions: give --to, and --from or --ranges"))
             }
@@ -322,7 +322,7 @@ fn fix(
     let given = Vec::from_iter(OF_FIX.into_iter().filter(|(id, _)| is_given(id)));
     // The planned commands could do the opposite of such an option, so they are not sent then.
     if yes && given.is_empty() {
-        carry_out_with(&mut Terminal::new()?, entry, access, options, limits, true)?;
+        carry_out(&mut Terminal::new()?, entry, access, options, limits, true)?;
         return Ok(Exit::Success);
     }
     let repair = plan_repair_among(entry, others, access, limits);

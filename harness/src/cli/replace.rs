@@ -51,9 +51,9 @@ impl Replace {
         let (mut options, how) = (ReplaceOptions::default(), &self.how);
         options.plan.plan_first = super::changes::plan_first(how.accept_crashes, how.no_plan);
         (options.plan.plan_time, options.plan.yes) = (how.plan_time, how.yes);
-        (options.pause_time, options.stall_time) = (how.pause_time, how.stall_time);
+        (options.pause_time, options.plan.stall_time) = (how.pause_time, how.stall_time);
         options.compare = !how.no_compare;
-        options.accepted = how.accepting.risks();
+        options.plan.accepted = how.accepting.risks();
         operate::replace(console, &self.old, &self.new, access, &options)
     }
 }

@@ -77,25 +77,12 @@ impl DemoReport {
     }
 }
 
-/// Runs the demo with slots that move key by key. `tool` is the program `slotproof`, which runs the nodes and the operator. `told`
-/// receives a line for each event.
+/// Runs the demo. The slots move by hand-over, unless `way` is [`Strategy::KeyByKey`]. `tool` is the
+/// program `slotproof`, which runs the nodes and the operator. `told` receives a line for each event.
 ///
 /// # Errors
 /// When a node does not start, the cluster does not heal, or a client is refused.
-pub fn run(tool: &Path, plan: Plan, told: impl FnMut(&str)) -> io::Result<DemoReport> {
-    run_with(tool, plan, Strategy::KeyByKey, told)
-}
-
-/// Like [`run`]. The slots move by hand-over, unless `way` is [`Strategy::KeyByKey`].
-///
-/// # Errors
-/// As [`run`].
-pub fn run_with(
-    tool: &Path,
-    plan: Plan,
-    way: Strategy,
-    mut told: impl FnMut(&str),
-) -> io::Result<DemoReport> {
+pub fn run(tool: &Path, plan: Plan, way: Strategy, mut told: impl FnMut(&str)) -> io::Result<DemoReport> {
     let mut cluster = start(tool)?;
     told(
         "Started 8 servers: 3 masters share the slots, a fourth master is empty, and each master has a replica.",

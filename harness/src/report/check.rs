@@ -9,9 +9,8 @@ mod stages;
 mod watch;
 
 use serde::Serialize;
-use slotproof_model::check::explore::{Division, Mesh, Spread};
 use slotproof_model::check::scenario::{Scenario, ScenarioError};
-use slotproof_model::check::world::{Judged, Reduction, Story};
+use slotproof_model::check::world::{Judged, Story};
 
 pub use answers::Answer;
 pub use disk::OnDisk;
@@ -150,55 +149,7 @@ pub fn check(
     limits: &Limits,
     tell: impl FnMut(News<'_>),
 ) -> Result<Checked, ScenarioError> {
-    check_with(scenario, without, threads, limits, &OnDisk::default(), tell)
-}
-
-/// Is like [`check`], for a search that may use the disk.
-///
-/// # Errors
-/// Also if a checkpoint is refused or cannot be written.
-pub fn check_with(
-    scenario: &Scenario,
-    without: &[String],
-    threads: usize,
-    limits: &Limits,
-    disk: &OnDisk,
-    tell: impl FnMut(News<'_>),
-) -> Result<Checked, ScenarioError> {
-    let method = Method { disk: disk.clone(), ..Method::threads(threads) };
-    Ok(Run::new(scenario, without, method, limits, tell)?.checked)
-}
-
-/// Is like [`check`], for one of several processes that share the search. Each gets the result.
-///
-/// # Errors
-/// Like [`Run::new`].
-pub fn check_together(
-    scenario: &Scenario,
-    without: &[String],
-    mesh: &mut dyn Mesh,
-    settings: &Spread,
-    limits: &Limits,
-    tell: impl FnMut(News<'_>),
-) -> Result<(Checked, Division), ScenarioError> {
-    let disk = OnDisk { states: false, checkpoint: settings.checkpoint.clone(), resume: settings.resume };
-    let method = Method { disk, mesh: Some(mesh), ..Method::threads(settings.threads) };
-    let run = Run::new(scenario, without, method, limits, tell)?;
-    Ok((run.checked, run.division.expect("a search that has ended well was divided")))
-}
-
-/// Is like [`check`], with the partial-order reduction.
-///
-/// # Errors
-/// Like [`check`].
-pub fn check_reduced(
-    scenario: &Scenario,
-    threads: usize,
-    limits: &Limits,
-    tell: impl FnMut(News<'_>),
-) -> Result<(Checked, Reduction), ScenarioError> {
-    let run = Run::new(scenario, &[], Method { is_reduced: true, ..Method::threads(threads) }, limits, tell)?;
-    Ok((run.checked, run.reduction.unwrap_or_default()))
+    Ok(Run::new(scenario, without, Method::threads(threads), limits, tell)?.checked)
 }
 
 /// Returns the resident memory of this process in bytes (`VmRSS:`), or its greatest value

@@ -102,7 +102,9 @@ fn there_and_back(program: &Program) -> io::Result<Cluster> {
 fn the_plan_and_the_command_expect_old_votes(cluster: &Cluster) -> io::Result<()> {
     let (replica, verdict) = (&cluster.nodes[REPLICA], verdict(cluster)?);
     assert!(verdict.contains(&format!("{CONDITION} {}", replica.address())), "{verdict}");
-    let error = failover(&mut Impatient, &replica.address(), Way::Agreed, &Access::default()).unwrap_err();
+    let error =
+        failover(&mut Impatient, &replica.address(), Way::Agreed, &Access::default(), &Default::default())
+            .unwrap_err();
     assert_eq!(error.to_string(), "stopped: the failover has not begun");
     assert_eq!(role(replica)?.as_deref(), Some("slave"));
     Ok(())
@@ -122,7 +124,7 @@ fn nothing_waits(program: &Program) -> io::Result<()> {
     let cluster = there_and_back(program)?;
     assert!(!verdict(&cluster)?.contains(CONDITION));
     let entry = cluster.nodes[REPLICA].address();
-    failover(&mut Impatient, &entry, Way::Agreed, &Access::default())
+    failover(&mut Impatient, &entry, Way::Agreed, &Access::default(), &Default::default())
 }
 
 #[test]
@@ -149,7 +151,9 @@ fn an_election_that_was_not_won_counts_and_a_new_one_ends_the_wait() -> io::Resu
     assert!(!out.text().contains("once more"), "{}", out.text());
     the_plan_and_the_command_expect_old_votes(&cluster)?;
     let mut rival = Meanwhile(replica, &["CONFIG SET cluster-node-timeout 1000", "CLUSTER FAILOVER FORCE"]);
-    let error = failover(&mut rival, &replica.address(), Way::Agreed, &Access::default()).unwrap_err();
+    let error =
+        failover(&mut rival, &replica.address(), Way::Agreed, &Access::default(), &Default::default())
+            .unwrap_err();
     assert!(error.to_string().contains("has begun an election meanwhile"), "{error}");
     Ok(())
 }
@@ -161,7 +165,9 @@ fn a_longer_node_timeout_ends_the_wait() -> io::Result<()> {
     let replica = &cluster.nodes[REPLICA];
     replica.ask("CONFIG SET cluster-node-timeout 2000")?;
     let mut console = Meanwhile(replica, &["CONFIG SET cluster-node-timeout 3600000"]);
-    let error = failover(&mut console, &replica.address(), Way::Agreed, &Access::default()).unwrap_err();
+    let error =
+        failover(&mut console, &replica.address(), Way::Agreed, &Access::default(), &Default::default())
+            .unwrap_err();
     assert!(error.to_string().contains("has got a longer node timeout"), "{error}");
     assert_eq!(role(replica)?.as_deref(), Some("slave"));
     Ok(())

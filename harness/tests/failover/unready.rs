@@ -48,10 +48,10 @@ fn a_first_replica_gets_the_data_first(program: &Program) -> io::Result<()> {
     let cluster = with_empty_replica(program)?;
     let (master, replica) = (&cluster.nodes[0], &cluster.nodes[3]);
     let (entry, access) = (replica.address(), Access::default());
-    let error = failover(&mut Impatient, &entry, Way::Agreed, &access).unwrap_err();
+    let error = failover(&mut Impatient, &entry, Way::Agreed, &access, &Default::default()).unwrap_err();
     assert_eq!(error.to_string(), "stopped: the failover has not begun");
     let mut console = Meanwhile(master, &["CONFIG SET repl-diskless-sync-delay 0"]);
-    failover(&mut console, &entry, Way::Agreed, &access)?;
+    failover(&mut console, &entry, Way::Agreed, &access, &Default::default())?;
     assert_eq!(value(replica, &key_of(0, 0))?.as_deref(), Some("kept"));
     Ok(())
 }

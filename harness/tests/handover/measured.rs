@@ -6,7 +6,7 @@ use serde_json::Value as Json;
 use slotproof::admin::planner::Strategy;
 use slotproof::lab::cluster::Program;
 use slotproof::lab::conform::conform;
-use slotproof::lab::demo::{Plan, run_with};
+use slotproof::lab::demo::{Plan, run};
 
 use super::slotproof_says;
 use crate::support::{redis_8, tool, valkey};
@@ -51,7 +51,7 @@ fn bench_compares_the_hand_over_with_both_atomic_migrations() -> io::Result<()> 
 #[ignore = "slow"]
 fn hand_overs_under_load_survive_their_operator_and_a_master_and_conform() -> io::Result<()> {
     let plan = Plan { keys: 4000, slots: 60, clients: 2, seed: 7 };
-    let demo = run_with(tool(), plan, Strategy::Atomic, |_| ())?;
+    let demo = run(tool(), plan, Strategy::Atomic, |_| ())?;
     assert_eq!(demo.verdict.violations, [], "seed {}", plan.seed);
     assert_eq!((demo.slots_at_target, demo.detours.asked), (60, 0));
     assert!(demo.verdict.confirmed > 0 && demo.keys_moved > 0, "{:?}", demo.verdict);

@@ -4,8 +4,8 @@
 use std::fs;
 use std::io::{self, Write};
 
-use slotproof::admin::manager::MoveOptions;
-use slotproof::admin::operate::{FixOptions, fix_with};
+use slotproof::admin::operate::{FixOptions, fix};
+use slotproof::admin::planner::MoveOptions;
 use slotproof::admin::reshard::Access;
 use slotproof::admin::resp::Value;
 use slotproof::lab::cluster::{Node, Program};
@@ -98,7 +98,7 @@ fn deletions_during(program: Program, name: fn(&mut FixOptions) -> &mut Vec<Stri
     name(&mut options).extend_from_slice(&all[1..]);
     let moment = if options.other_nodes.is_empty() { "Send CLUSTER MEET" } else { "Make these changes?" };
     let mut console = At(moment, Some(|| write_and_delete(&site)));
-    fix_with(&mut console, &all[0], &Access::default(), &options, &MoveOptions::default())?;
+    fix(&mut console, &all[0], &Access::default(), &options, &MoveOptions::default())?;
     has_all_writes(&site)
 }
 
@@ -208,7 +208,7 @@ pub(super) fn a_lost_file_during_the_wait(program: Program) -> io::Result<()> {
         master.restart()
     };
     let mut console = At("Waiting until the replicas", Some(restart));
-    let error = fix_with(&mut console, &all[0], &Access::default(), &options, &MoveOptions::default());
+    let error = fix(&mut console, &all[0], &Access::default(), &options, &MoveOptions::default());
     let error = error.unwrap_err().to_string();
     assert!(error.starts_with(&format!("the replica {} may have the only copy", all[0])), "{error}");
     Ok(())

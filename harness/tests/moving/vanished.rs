@@ -4,8 +4,9 @@ use std::sync::mpsc;
 use std::time::Duration;
 use std::{fmt, thread};
 
-use slotproof::admin::manager::{Console, PlanFirst, Progress, is_doubt};
-use slotproof::admin::operate::{MigrationOptions, move_slots};
+use slotproof::admin::manager::{Console, Progress, is_doubt};
+use slotproof::admin::operate::move_slots;
+use slotproof::admin::planner::{MoveOptions, PlanFirst};
 use slotproof::admin::reshard::Access;
 use slotproof::lab::cluster::wait_for;
 
@@ -40,8 +41,8 @@ fn stopped_move(cluster: &Cluster, meanwhile: impl FnOnce() -> io::Result<()>) -
     wait_for("the replicas have the keys", || {
         Ok(cluster.nodes[3..].iter().all(|it| it.ask("DBSIZE").is_ok_and(|keys| keys == Value::Int(30))))
     })?;
-    let mut options = MigrationOptions::default();
-    (options.moves.plan_first, options.moves.pipeline) = (PlanFirst::Nothing, Some(10));
+    let mut options = MoveOptions::default();
+    (options.plan_first, options.pipeline) = (PlanFirst::Nothing, Some(10));
     let access = Access { patience: Duration::from_secs(86_400), ..Access::default() };
     let (sender, result) = mpsc::channel();
     thread::scope(|scope| {

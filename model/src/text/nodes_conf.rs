@@ -17,17 +17,14 @@ use crate::types::slot::{SLOTS, Slot, SlotSet};
 
 /// The text of the file.
 pub fn render(saved: &Saved, stamps: &impl Stamps) -> String {
-    render_with(saved, stamps, None)
+    render_for(saved, stamps, None, false)
 }
 
 /// The text of the file, with the [records of hand-overs](crate::NodeState::saved_handovers) if there are
 /// any. They are the variable `handovers`, which other servers skip.
-pub fn render_with(saved: &Saved, stamps: &impl Stamps, handovers: Option<&str>) -> String {
-    render_for(saved, stamps, handovers, false)
-}
-
-/// Like [`render_with`], for a node with this value of `tls-cluster`. As in Redis 7.2, an address has the
-/// plain port, and the port for TLS is the auxiliary value `tls-port`.
+///
+/// As in Redis 7.2, an address has the plain port, and the port for TLS is the auxiliary value `tls-port`.
+/// `tls_cluster` is the value of that directive.
 pub fn render_for(saved: &Saved, stamps: &impl Stamps, handovers: Option<&str>, tls_cluster: bool) -> String {
     let mut out = String::new();
     for node in &saved.nodes {

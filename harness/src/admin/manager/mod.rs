@@ -44,7 +44,6 @@ use std::fmt;
 use std::io;
 use std::time::{Duration, Instant};
 
-use crate::admin::reshard::Keep;
 pub(crate) use crate::admin::reshard::{info, limits};
 
 pub use choose::{Rebalance, Reshard};
@@ -160,65 +159,6 @@ pub struct JobProgress<'a> {
     pub keys: (usize, usize),
     /// The number of slots that earlier jobs have moved, and the number of all slots to move.
     pub slots: (usize, usize),
-}
-
-/// How slots are moved.
-#[derive(Clone, Copy, Debug)]
-pub struct MoveOptions {
-    /// The timeout of one MIGRATE, in milliseconds.
-    pub timeout_ms: u64,
-    /// The number of keys in one MIGRATE. `None` adapts it to the time that a MIGRATE takes.
-    pub pipeline: Option<usize>,
-    /// If a key has two different values: whether the one that clients do not get may be destroyed.
-    pub replace: bool,
-    /// Whether a misplaced value replaces that of the owner, which clients get. Only `fix` uses
-    /// this.
-    pub take_misplaced: bool,
-    /// Whether no question is asked. This accepts no loss of data.
-    pub yes: bool,
-    /// What is explored before any slot is moved.
-    pub plan_first: PlanFirst,
-    /// The time limit for exploring it.
-    pub plan_time: Duration,
-}
-
-/// What is explored before slots are moved. If clients can lose or miss keys in what is explored, no
-/// slot is moved.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum PlanFirst {
-    /// Nothing: the slots are moved in any case.
-    Nothing,
-    /// The moves without faults, which takes a fraction of a second.
-    WithoutFaults,
-    /// Also one crash of a node or of this program, which takes some seconds. An operator at a
-    /// terminal may accept what it can do.
-    #[default]
-    WithCrash,
-}
-
-impl Default for MoveOptions {
-    fn default() -> Self {
-        Self {
-            timeout_ms: 60_000,
-            pipeline: None,
-            replace: false,
-            take_misplaced: false,
-            yes: false,
-            plan_first: PlanFirst::default(),
-            plan_time: Duration::from_secs(60),
-        }
-    }
-}
-
-impl MoveOptions {
-    /// Returns which value is kept if a key is both at the owner of its slot and at another node.
-    pub(crate) fn keep(&self) -> Keep {
-        match (self.take_misplaced, self.replace) {
-            (true, _) => Keep::Misplaced,
-            (_, true) => Keep::Owners,
-            _ => Keep::Both,
-        }
-    }
 }
 
 /// Asks a question that must be answered with yes. Does not ask if `yes` is set.

@@ -26,15 +26,7 @@ const FRESH: Duration = Duration::from_millis(200);
 /// # Errors
 /// When there is no such node, when it has slots or is getting some, when the last copy of a key
 /// may be deleted, when its master would refuse writes, and when a node refuses.
-pub fn del_node(console: &mut dyn Console, entry: &str, node: &str, access: &Access) -> io::Result<()> {
-    del_node_with(console, entry, node, access, &MemberOptions::default())
-}
-
-/// Like [`del_node`], with all options.
-///
-/// # Errors
-/// As [`del_node`].
-pub fn del_node_with(
+pub fn del_node(
     console: &mut dyn Console,
     entry: &str,
     node: &str,

@@ -34,15 +34,7 @@ const SYNCHRONISATION: Duration = Duration::from_secs(60);
 /// # Errors
 /// When an agreed failover could lose keys. When the replica refuses, does not become a master in time, or
 /// does so at an old epoch. The error names the cause if it can be found.
-pub fn failover(console: &mut dyn Console, entry: &str, way: Way, access: &Access) -> io::Result<()> {
-    failover_with(console, entry, way, access, &MemberOptions::default())
-}
-
-/// Like [`failover`], with all options.
-///
-/// # Errors
-/// As [`failover`].
-pub fn failover_with(
+pub fn failover(
     console: &mut dyn Console,
     entry: &str,
     way: Way,

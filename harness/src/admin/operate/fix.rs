@@ -37,27 +37,21 @@ use crate::admin::manager::jobs::{Job, Jobs};
 use crate::admin::manager::outside::{self, Outsider};
 use crate::admin::manager::replicas::close_stale_marks;
 use crate::admin::manager::{
-    Console, Health, JOINING, MoveOptions, OpenSlot, Permit, Survey, copies, counted, failed, introduce,
-    left_unfinished, misplaced, moved, not_explored, wait_for_agreement, within,
+    Console, Health, JOINING, OpenSlot, Permit, Survey, copies, counted, failed, introduce, left_unfinished,
+    misplaced, moved, not_explored, wait_for_agreement, within,
 };
+use crate::admin::planner::MoveOptions;
 use crate::admin::reshard::Access;
-
-/// What `fix` may repair.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Fix {
-    /// Whether slots are repaired that several nodes own without being moved.
-    pub search_multiple_owners: bool,
-    /// Whether anything is repaired while masters do not answer. Their slots are given to other
-    /// masters.
-    pub with_unreachable_masters: bool,
-}
 
 /// All options of `fix`. Begin with the default, and set fields.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct FixOptions {
-    /// What may be repaired.
-    pub wanted: Fix,
+    /// Whether slots are repaired that several nodes own without being moved.
+    pub search_multiple_owners: bool,
+    /// Whether anything is repaired while masters do not answer. Their slots are given to other
+    /// masters.
+    pub with_unreachable_masters: bool,
     /// Whether interrupted moves are taken back without an attempt to finish them. A slot that its
     /// target owns already stays there. Jobs of an atomic migration are cancelled, also if they advance.
     pub take_back: bool,
@@ -71,10 +65,8 @@ pub struct FixOptions {
     pub other_nodes: Vec<String>,
     /// Whether a node that has moved or lost its `nodes.conf` copies a master that may lack its writes.
     pub discard_last_copy: bool,
-    /// Whether an interrupted move is finished or taken back although a master evicts keys for it.
-    /// [`MoveOptions::yes`] accepts neither this loss nor the next three.
-    pub accept_evictions: bool,
     /// Whether nodes with old files are let in. The writes that these files lack are lost.
+    /// [`MoveOptions::yes`] accepts neither this loss nor the next two.
     pub accept_old_files: bool,
     /// Whether misplaced keys go to the owners of their slots, also those that clients have deleted there.
     pub accept_misplaced: bool,
@@ -87,20 +79,6 @@ pub struct FixOptions {
 /// # Errors
 /// When something is still wrong at the end.
 pub fn fix(
-    console: &mut dyn Console,
-    entry: &str,
-    access: &Access,
-    wanted: Fix,
-    how: &MoveOptions,
-) -> io::Result<()> {
-    fix_with(console, entry, access, &FixOptions { wanted, ..FixOptions::default() }, how)
-}
-
-/// Like [`fix`], with all options.
-///
-/// # Errors
-/// When something is still wrong at the end.
-pub fn fix_with(
     console: &mut dyn Console,
     entry: &str,
     access: &Access,
@@ -154,20 +132,19 @@ fn repair(
     options: &FixOptions,
     how: &MoveOptions,
 ) -> io::Result<()> {
-    let wanted = options.wanted;
     let (mut survey, mut health, mut hidden) = with_hidden((survey, health))?;
     survey.last_databases()?;
-    report(console, &survey, &health, wanted.search_multiple_owners);
+    report(console, &survey, &health, options.search_multiple_owners);
     if let Some(text) = left_unfinished(&mut survey)? {
         let other =
             "To use these nodes without the others, assign the missing slots with CLUSTER ADDSLOTSRANGE";
         return Err(failed(format!("{text}. {other}")));
     }
-    if !wanted.with_unreachable_masters {
+    if !options.with_unreachable_masters {
         survey.is_no_lone_shard()?;
     }
     let away: Vec<&str> = survey.missed().map(|absent| absent.why.as_str()).collect();
-    if !away.is_empty() && !health.is_good() && !wanted.with_unreachable_masters {
+    if !away.is_empty() && !health.is_good() && !options.with_unreachable_masters {
         return Err(failed(format!(
             "*** Fixing slots is dangerous, because there is no answer from {}: {}\n{}. slotproof cluster info says why no replica \
              has replaced a master. With --fix-with-unreachable-masters the slots of such a master are given to others, and its keys are lost",
@@ -179,7 +156,7 @@ fn repair(
     let unexplained = health.shared.iter().filter(|(slot, _)| open_slot(&health, **slot).is_none());
     let unexplained: Vec<(u16, Vec<NodeId>)> =
         unexplained.map(|(slot, owners)| (*slot, owners.clone())).collect();
-    if let ([(slot, owners), ..], false) = (&unexplained[..], wanted.search_multiple_owners) {
+    if let ([(slot, owners), ..], false) = (&unexplained[..], options.search_multiple_owners) {
         let owners = owners.iter().map(|id| survey.called(id)).collect::<Vec<_>>().join(" and ");
         return Err(failed(format!(
             "{} slots have several owners, for example slot {slot}: {owners}. When they hear of each other, all but one delete its keys. \
@@ -208,7 +185,7 @@ fn repair(
         (survey, health, hidden) = with_hidden(look_again(&survey)?)?;
     }
     if !health.uncovered.is_empty() {
-        slots.cover(console, &mut survey, &health, &hidden, wanted.with_unreachable_masters)?;
+        slots.cover(console, &mut survey, &health, &hidden, options.with_unreachable_masters)?;
         (survey, health, hidden) = with_hidden(look_again(&survey)?)?;
     }
     if resume_journals(console, &survey, options.take_back, &mut slots.doubts)? {
@@ -219,7 +196,7 @@ fn repair(
             console,
             &mut survey,
             &health,
-            (options.take_back, wanted.with_unreachable_masters),
+            (options.take_back, options.with_unreachable_masters),
         )?;
         (survey, health, hidden) = with_hidden(look_again(&survey)?)?;
     }
@@ -235,7 +212,7 @@ fn repair(
     }
     close_stale_marks(console, &mut survey)?;
     console.step(format_args!("Checking the result."));
-    report(console, &survey, &health, wanted.search_multiple_owners);
+    report(console, &survey, &health, options.search_multiple_owners);
     let strays = misplaced::find(&mut survey, &health.open, &hidden)?;
     misplaced::report(console, &survey, &strays);
     if !health.is_good() || !strays.is_empty() {
@@ -244,7 +221,7 @@ fn repair(
     outside::no_unused_backup(&mut survey)?;
     slots.doubts.extend(read_back(console, &survey, options.restore_kept)?);
     // With all addresses, the roles come next, and the audit reports a node that is still missing.
-    if wanted.with_unreachable_masters || !options.other_nodes.is_empty() {
+    if options.with_unreachable_masters || !options.other_nodes.is_empty() {
         return with_doubts(Ok(()), &slots.doubts);
     }
     survey.all_answer().or_else(|e| with_doubts(Err(e), &slots.doubts))?;
@@ -269,7 +246,7 @@ fn only_check(
     jobs: &Jobs,
     options: &FixOptions,
 ) -> io::Result<()> {
-    report(console, survey, health, options.wanted.search_multiple_owners);
+    report(console, survey, health, options.search_multiple_owners);
     let strays = misplaced::find(survey, &health.open, &Hidden::default())?;
     misplaced::report(console, survey, &strays);
     let hides_keys = report_hidden(console, survey)?;

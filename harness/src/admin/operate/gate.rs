@@ -9,10 +9,9 @@ use slotproof_model::{NodeId, Slot};
 
 use super::owners::node_timeout;
 use crate::admin::manager::{
-    AGREEMENT, Console, Member, MoveOptions, PlanFirst, Survey, WayOn, copies, failed, jobs, quote, set_of,
-    within,
+    AGREEMENT, Console, Member, Survey, WayOn, copies, failed, jobs, quote, set_of, within,
 };
-use crate::admin::planner::AcceptedRisks;
+use crate::admin::planner::{AcceptedRisks, MoveOptions, PlanFirst};
 use crate::admin::readiness::{self, Filling, Lack, NextMove, Readiness, Reason};
 use crate::admin::reshard::{Access, Checked, LargeKeys, Move};
 
@@ -57,13 +56,13 @@ pub(super) struct Gate {
 }
 
 impl Gate {
-    pub(super) fn new(survey: &Survey, how: &MoveOptions, stall_time: Duration) -> Self {
+    pub(super) fn new(survey: &Survey, how: &MoveOptions) -> Self {
         let others = survey.members.iter().skip(1).map(Member::address);
         Self {
             scope: if how.plan_first == PlanFirst::Nothing { Scope::HandOver } else { Scope::All },
-            stall_time,
-            accepts_evictions: false,
-            accepted: AcceptedRisks::default(),
+            stall_time: how.stall_time,
+            accepts_evictions: how.accept_evictions,
+            accepted: how.accepted,
             access: Access { patience: survey.access.patience.min(REPLY_TIMEOUT), ..survey.access.clone() },
             entries: [survey.entry.clone()].into_iter().chain(others).collect(),
             shards: jobs::all_shards(survey),
@@ -75,19 +74,9 @@ impl Gate {
         }
     }
 
-    /// Returns this gate for an operator that may accept that targets evict keys.
-    pub(super) fn with_evictions(self, accepts_evictions: bool) -> Self {
-        Self { accepts_evictions, ..self }
-    }
-
     /// Makes the checks measure the keys that a plan has left out.
     pub(super) fn complete(&mut self, checked: &Checked) {
         self.large_keys = checked.is_sample.then(|| checked.large_keys.clone());
-    }
-
-    /// Returns this gate for an operator that accepts these risks.
-    pub(super) fn accepting(self, accepted: AcceptedRisks) -> Self {
-        Self { accepted, ..self }
     }
 
     /// Returns this gate for finishing the moves that an earlier run has left open.

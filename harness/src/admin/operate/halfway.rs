@@ -17,10 +17,9 @@ use slotproof_model::{NodeId, Slot};
 use super::misplaced;
 use super::moves::{step, stopped};
 use super::slots::SlotRepairs;
-use crate::admin::manager::{
-    Console, MoveOptions, Permit, Survey, accepted, counted, failed, not_explored, set_of,
-};
+use crate::admin::manager::{Console, Permit, Survey, accepted, counted, failed, not_explored, set_of};
 use crate::admin::observe::{count_redirections, count_writes};
+use crate::admin::planner::MoveOptions;
 use crate::admin::readiness::{Filling, Receiver};
 use crate::admin::reshard::{Gathered, Move, MoveStep, Operator, Transport};
 
@@ -143,7 +142,7 @@ impl Halfway {
         (slot, full): (u16, &str),
         at: (usize, usize),
     ) -> io::Result<()> {
-        let permit = Permit { yes: slots.how.yes, has_option: slots.options.accept_evictions };
+        let permit = Permit { yes: slots.how.yes, has_option: slots.how.accept_evictions };
         self.may_evict = self.may_evict || permit.is_granted(console, question)?;
         self.may_evict.then_some(()).ok_or_else(|| {
             failed(format!(

@@ -69,7 +69,7 @@ impl<'a> Healing<'a> {
         if !self.options.discard_last_copy {
             spare_estranged(console, run, &named, &self.addresses)?;
         }
-        let gives_up_shards = self.options.wanted.with_unreachable_masters;
+        let gives_up_shards = self.options.with_unreachable_masters;
         self.apply(console, run, |roster| cure::of_members(roster, gives_up_shards)).map(drop)
     }
 
@@ -254,7 +254,7 @@ impl<'a> Healing<'a> {
         run.unchecked.extend(readiness::after_steps(&mut survey, &[way.step(role.id)])?.enforce(console)?);
         // This run may have promoted the present master too.
         run.intent.goals.retain(|goal| role.master.is_none_or(|master| *goal != Goal::Leads(master)));
-        let gives_up_master = way != Way::Agreed && self.options.wanted.with_unreachable_masters;
+        let gives_up_master = way != Way::Agreed && self.options.with_unreachable_masters;
         failover::promote(
             console,
             run,

@@ -13,17 +13,16 @@ use super::atomic::Migration;
 use super::gate::Gate;
 use super::kept::{read_back, with_doubts};
 use super::tally::Tally;
-use super::{MigrationOptions, Run, answered, change, found_jobs};
+use super::{Run, answered, change, found_jobs};
 use crate::admin::manager::choose::{self, all_sources, master, number, taken, unknown};
 use crate::admin::manager::health::report;
 use crate::admin::manager::shell::quote;
 use crate::admin::manager::{
-    Console, Health, MAX_LISTED_SLOTS, Member, MoveOptions, OpenSlot, PlanFirst, Progress, Rebalance,
-    Reshard, Survey, accepted, before_first_slot, counted, failed, is_doubt, jobs, ranges_text, set_of,
-    wait_for_agreement,
+    Console, Health, MAX_LISTED_SLOTS, Member, OpenSlot, Progress, Rebalance, Reshard, Survey, accepted,
+    before_first_slot, counted, failed, is_doubt, jobs, ranges_text, set_of, wait_for_agreement,
 };
 use crate::admin::observe::Reading;
-use crate::admin::planner::{self, Choice, MoveTerms, Strategy};
+use crate::admin::planner::{self, Choice, MoveOptions, MoveTerms, PlanFirst, Strategy};
 use crate::admin::readiness::Needs;
 use crate::admin::reshard::{Access, Checked, Move, MoveStep, Operator, has_saved_journals};
 use crate::text::list;
@@ -32,31 +31,16 @@ use crate::text::list;
 /// cleared or this number of batches, because the move waits for the replicas by itself.
 const BATCHES_BETWEEN_CHECKS: usize = 64;
 
-/// `reshard`: moves slots to a node. Asks for missing parts of `wanted`. They move in the way of
-/// [`Strategy::Auto`].
+/// `reshard`: moves slots to a node. Asks for missing parts of `wanted`.
 ///
 /// # Errors
-/// When the cluster has faults, the plan is not accepted, or a move fails.
+/// When the cluster has faults, the chosen way is not possible, the plan is not accepted, or a move fails.
 pub fn reshard(
     console: &mut dyn Console,
     entry: &str,
     access: &Access,
     wanted: &Reshard,
-    how: &MoveOptions,
-) -> io::Result<()> {
-    reshard_with(console, entry, access, wanted, &how.into())
-}
-
-/// Like [`reshard`], with all options.
-///
-/// # Errors
-/// As [`reshard`]. Also when the chosen way is not possible.
-pub fn reshard_with(
-    console: &mut dyn Console,
-    entry: &str,
-    access: &Access,
-    wanted: &Reshard,
-    options: &MigrationOptions,
+    options: &MoveOptions,
 ) -> io::Result<()> {
     change(console, |console, run| {
         let mut survey = put_in_order(console, run, entry, access, options, "resharding")?;
@@ -102,13 +86,13 @@ pub fn reshard_with(
 /// it owns already are left out, so the same call finishes the work of an interrupted one.
 ///
 /// # Errors
-/// As [`reshard_with`].
+/// As [`reshard`].
 pub fn move_slots(
     console: &mut dyn Console,
     entry: &str,
     access: &Access,
     (slots, to): (&[u16], &str),
-    options: &MigrationOptions,
+    options: &MoveOptions,
 ) -> io::Result<()> {
     let slots = choose::existing(slots)?;
     change(console, |console, run| {
@@ -131,16 +115,12 @@ fn propose(
     console: &mut dyn Console,
     run: &mut Run,
     survey: &mut Survey,
-    options: &MigrationOptions,
+    options: &MoveOptions,
     plan: &[Move],
 ) -> io::Result<String> {
     show_ranges(console, survey, plan);
     let choice = plan_and_choose(console, run, survey, plan, options)?;
-    if !accepted(
-        console,
-        options.moves.yes,
-        "Do you want to proceed with the proposed reshard plan (yes/no)? ",
-    )? {
+    if !accepted(console, options.yes, "Do you want to proceed with the proposed reshard plan (yes/no)? ")? {
         return Err(failed("the plan was not accepted: nothing was done"));
     }
     if let (Some(_), [first, ..]) = (choice.atomic, plan) {
@@ -163,21 +143,7 @@ pub fn rebalance(
     entry: &str,
     access: &Access,
     wanted: &Rebalance,
-    how: &MoveOptions,
-) -> io::Result<()> {
-    rebalance_with(console, entry, access, wanted, &how.into())
-}
-
-/// Like [`rebalance`], with all options.
-///
-/// # Errors
-/// As [`reshard_with`].
-pub fn rebalance_with(
-    console: &mut dyn Console,
-    entry: &str,
-    access: &Access,
-    wanted: &Rebalance,
-    options: &MigrationOptions,
+    options: &MoveOptions,
 ) -> io::Result<()> {
     if wanted.simulate {
         // A simulation cancels no job.
@@ -242,28 +208,22 @@ fn plan_and_choose(
     run: &mut Run,
     survey: &mut Survey,
     plan: &[Move],
-    options: &MigrationOptions,
+    options: &MoveOptions,
 ) -> io::Result<Choice> {
-    answered::resume(console, run, survey, plan, &gate(survey, options))?;
+    answered::resume(console, run, survey, plan, &Gate::new(survey, options))?;
     run.narrow_to(console, survey, &Vec::from_iter(plan.iter().flat_map(|it| [it.from, it.to])))?;
     for to in BTreeSet::from_iter(plan.iter().map(|it| it.to)) {
         run.require(Goal::Owns(to, set_of(plan.iter().filter(|it| it.to == to).map(|it| it.slot))));
     }
     let may_be_atomic = options.wanted()? != Strategy::KeyByKey;
-    gate(survey, options).before_plan(console, survey, plan, may_be_atomic)?;
+    Gate::new(survey, options).before_plan(console, survey, plan, may_be_atomic)?;
     survey.require_databases(plan)?;
     let terms = MoveTerms { strategy: options.possible(console, survey, plan)?, ..options.terms()? };
-    if !options.moves.yes {
+    if !options.yes {
         run.release();
     }
-    let choice = planner::choose(console, survey, plan, &options.moves, terms)?;
+    let choice = planner::choose(console, survey, plan, options, terms)?;
     Needs::of_moves(survey, plan, choice.atomic).require(survey).map(|()| choice)
-}
-
-fn gate(survey: &Survey, options: &MigrationOptions) -> Gate {
-    Gate::new(survey, &options.moves, options.stall_time)
-        .with_evictions(options.accept_evictions)
-        .accepting(options.accepted)
 }
 
 /// Makes the moves in the chosen way.
@@ -271,14 +231,14 @@ fn make(
     console: &mut dyn Console,
     run: &mut Run,
     survey: &mut Survey,
-    options: &MigrationOptions,
+    options: &MoveOptions,
     plan: &[Move],
     Choice { atomic, checked }: Choice,
 ) -> io::Result<String> {
     // The plan and the questions have taken time.
-    answered::resume(console, run, survey, plan, &gate(survey, options))?;
+    answered::resume(console, run, survey, plan, &Gate::new(survey, options))?;
     jobs::none_under_way(survey).map_err(|e| before_first_slot(&e))?;
-    let gate = gate(survey, options);
+    let gate = Gate::new(survey, options);
     let masters = BTreeSet::from_iter(plan.iter().flat_map(|it| [it.from, it.to]));
     let evicted = count_evictions(survey, &masters);
     let console: &mut dyn Console = &mut Tally::new(console, survey, plan, &checked);
@@ -317,17 +277,16 @@ fn put_in_order(
     run: &mut Run,
     entry: &str,
     access: &Access,
-    options: &MigrationOptions,
+    options: &MoveOptions,
     what: &str,
 ) -> io::Result<Survey> {
-    let how = &options.moves;
     options.wanted()?;
     // Any open slot is finished below, and must not belong to a run that is still at work.
     run.begin_with_all(console, &Survey::take(entry, access)?)?;
     let (mut survey, mut health) = wait_for_agreement(entry, access)?;
     survey.last_databases()?;
     report(console, &survey, &health, false);
-    if found_jobs::wait_for(console, &mut survey, how.yes, options.stall_time)? {
+    if found_jobs::wait_for(console, &mut survey, options.yes, options.stall_time)? {
         (survey, health) = look_again(&survey)?;
     }
     let mut doubts = Vec::new();
@@ -338,7 +297,7 @@ fn put_in_order(
     if !unfinished.is_empty() && unfinished.len() == health.open.len() {
         console.step(format_args!("{} open slots must be finished before {what}.", unfinished.len()));
         let question = "Do you want to finish these moves (yes/no)? ";
-        if !accepted(console, how.yes, question)? {
+        if !accepted(console, options.yes, question)? {
             return Err(failed("the open slots were not finished: nothing was done"));
         }
         run.receivers.extend(unfinished.iter().map(|it| it.to));
@@ -348,7 +307,7 @@ fn put_in_order(
             options,
             &unfinished,
             Checked::default(),
-            gate(&survey, options).for_open_slots(),
+            Gate::new(&survey, options).for_open_slots(),
         )
         // The moves that were asked for are not made, so a doubt becomes a failure.
         .map_err(|e| if is_doubt(&e) { failed(e.to_string()) } else { e })?;
@@ -418,14 +377,14 @@ fn finishable(open: &OpenSlot) -> Option<Move> {
 fn move_keys(
     console: &mut dyn Console,
     survey: &Survey,
-    options: &MigrationOptions,
+    options: &MoveOptions,
     plan: &[Move],
     checked: Checked,
     mut gate: Gate,
 ) -> io::Result<()> {
     gate.complete(&checked);
     gate.before_keys(console, plan)?;
-    let mut operator = operator(survey, &options.moves)?;
+    let mut operator = operator(survey, options)?;
     operator.checked = checked;
     operator.max_rate = options.max_rate;
     operator.accepts_unchecked |= options.accepted.has_unchecked();

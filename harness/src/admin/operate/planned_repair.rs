@@ -18,27 +18,13 @@ use crate::admin::reshard::{Access, Gathered, Keep, Transport};
 /// The greatest number of rounds in which a cluster is examined and repaired.
 const MAX_ROUNDS: usize = 5;
 
-/// Repairs the cluster as planned, and repeats this until nothing is wrong.
+/// Repairs the cluster as planned, and repeats this until nothing is wrong. Of the options it uses the
+/// [further nodes](FixOptions::other_nodes), and the consent to [old files](FixOptions::accept_old_files),
+/// [misplaced keys](FixOptions::accept_misplaced) and [empty slots](FixOptions::accept_empty_slots).
 ///
 /// # Errors
 /// When a node refuses, or something is still wrong.
 pub fn carry_out(
-    console: &mut dyn Console,
-    entry: &str,
-    access: &Access,
-    limits: &Limits,
-    yes: bool,
-) -> io::Result<()> {
-    carry_out_with(console, entry, access, &FixOptions::default(), limits, yes)
-}
-
-/// Like [`carry_out`], with the [addresses of all further nodes](FixOptions::other_nodes), and with consent
-/// to [old files](FixOptions::accept_old_files), [misplaced keys](FixOptions::accept_misplaced) or
-/// [empty slots](FixOptions::accept_empty_slots).
-///
-/// # Errors
-/// As [`carry_out`].
-pub fn carry_out_with(
     console: &mut dyn Console,
     entry: &str,
     access: &Access,

@@ -1,95 +1,15 @@
-//! The options that say how `reshard` and `rebalance` move slots, and the way that follows from them.
+//! Finds out whether the nodes allow the way of moving slots that the options ask for.
 
 use std::io;
-use std::num::NonZeroU32;
-use std::time::Duration;
 
 use slotproof_model::recipe::Atomic;
 
-use crate::admin::manager::{Console, MoveOptions, PlanFirst, Survey, failed, jobs};
+use crate::admin::manager::{Console, Survey, failed, jobs};
 use crate::admin::observe::Reading;
-use crate::admin::planner::{AcceptedRisks, MoveTerms, Strategy};
+use crate::admin::planner::{MoveOptions, PlanFirst, Strategy};
 use crate::admin::reshard::Move;
 
-/// All options of `reshard` and `rebalance`. Begin with the default, and set fields.
-#[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
-pub struct MigrationOptions {
-    /// The options of the plan, and of a move key by key. If one of the latter differs from its
-    /// default, slots move key by key.
-    pub moves: MoveOptions,
-    /// Whether slots move by the servers' atomic migration, or key by key.
-    pub strategy: Strategy,
-    /// How long a job of an atomic migration may make no progress before it is cancelled.
-    pub stall_time: Duration,
-    /// The greatest number of keys that move in a second. With a limit, slots move key by key.
-    pub max_rate: Option<NonZeroU32>,
-    /// Whether a target may evict keys to make room. Then slots move key by key, unless the atomic
-    /// migration is chosen, because a hand-over is undone at a full target.
-    pub accept_evictions: bool,
-    /// The other risks that do not stop the move.
-    pub accepted: AcceptedRisks,
-}
-
-impl Default for MigrationOptions {
-    fn default() -> Self {
-        Self {
-            moves: MoveOptions::default(),
-            strategy: Strategy::Auto,
-            stall_time: Duration::from_secs(300),
-            max_rate: None,
-            accept_evictions: false,
-            accepted: AcceptedRisks::default(),
-        }
-    }
-}
-
-impl From<&MoveOptions> for MigrationOptions {
-    fn from(moves: &MoveOptions) -> Self {
-        Self { moves: *moves, ..Self::default() }
-    }
-}
-
-impl MigrationOptions {
-    /// Returns the way that the options ask for.
-    ///
-    /// # Errors
-    /// When they contradict each other.
-    pub fn wanted(&self) -> io::Result<Strategy> {
-        let MoveOptions { timeout_ms, pipeline, replace, .. } = self.moves;
-        let has_timeout = timeout_ms != MoveOptions::default().timeout_ms;
-        let of_migrate = [
-            ("--pipeline", pipeline.is_some()),
-            ("--timeout", has_timeout),
-            ("--replace", replace),
-            ("--max-rate", self.max_rate.is_some()),
-        ];
-        match (self.strategy, of_migrate.iter().find(|(_, is_given)| *is_given)) {
-            (Strategy::Atomic, Some(("--max-rate", _))) => {
-                Err(failed("--max-rate limits a move key by key, and an atomic migration has no such limit"))
-            }
-            (Strategy::Atomic, Some((option, _))) => Err(failed(format!(
-                "{option} is one of the options of MIGRATE, and an atomic migration sends none"
-            ))),
-            (_, Some(_)) => Ok(Strategy::KeyByKey),
-            (Strategy::Auto, None) if self.accept_evictions => Ok(Strategy::KeyByKey),
-            (strategy, None) => Ok(strategy),
-        }
-    }
-
-    /// Returns what a plan needs to know of these options.
-    ///
-    /// # Errors
-    /// As [`Self::wanted`].
-    pub fn terms(&self) -> io::Result<MoveTerms> {
-        Ok(MoveTerms {
-            strategy: self.wanted()?,
-            max_rate: self.max_rate,
-            accept_evictions: self.accept_evictions,
-            accepted: self.accepted,
-        })
-    }
-
+impl MoveOptions {
     /// Like [`Self::wanted`], and leaves out an atomic migration that the nodes would refuse.
     ///
     /// # Errors
@@ -107,7 +27,7 @@ impl MigrationOptions {
         let mut doubts = Vec::new();
         let obstacle = jobs::obstacle(survey, moves, &mut doubts)?;
         // A plan has these warnings too.
-        if self.moves.plan_first == PlanFirst::Nothing {
+        if self.plan_first == PlanFirst::Nothing {
             doubts.iter().for_each(|doubt| console.warn(format_args!("{doubt}.")));
         }
         match obstacle {
@@ -119,7 +39,7 @@ impl MigrationOptions {
             }
             // Only a plan can tell whether the job is an acceptable substitute for the journal.
             None if wanted == Strategy::Auto
-                && self.moves.plan_first != PlanFirst::Nothing
+                && self.plan_first != PlanFirst::Nothing
                 && lacks_dump(survey, moves)? =>
             {
                 console.warn(format_args!(
@@ -134,7 +54,7 @@ impl MigrationOptions {
             Some(why) => {
                 console.say(format_args!("The slots move key by key, because {why}."));
                 // A plan finds the obstacle again, and names it as its reason.
-                Ok(if self.moves.plan_first == PlanFirst::Nothing { Strategy::KeyByKey } else { wanted })
+                Ok(if self.plan_first == PlanFirst::Nothing { Strategy::KeyByKey } else { wanted })
             }
         }
     }

@@ -6,15 +6,13 @@
 use std::io;
 
 use super::accepted::{AcceptedRisks, Risk};
-use super::briefing;
 use super::effort::{Planned, with_processor_time};
 use super::moves::{Choice, Moves};
 use super::tried::{Harm, Tried};
 use super::{By, Faults, Limits, MoveTerms, Report, Strategy, Tool};
+use super::{MoveOptions, PlanFirst, briefing};
 use crate::admin::manager::replacement::Replacement;
-use crate::admin::manager::{
-    Console, Event, MoveOptions, PlanFirst, Survey, WayOn, accepted, before_first_slot,
-};
+use crate::admin::manager::{Console, Event, Survey, WayOn, accepted, before_first_slot};
 use crate::admin::reshard::Move;
 use crate::report::check::limits::Limit;
 
@@ -73,7 +71,7 @@ pub(crate) fn choose(
         question: "Move the slots",
         usual_risk: USUAL_RISK,
     };
-    judge(console, &planned, &survey.entry, (how, terms.accepted), &words).map(|()| choice)
+    judge(console, &planned, &survey.entry, how, &words).map(|()| choice)
 }
 
 /// Returns an error if the new node of a replacement cannot hold the data, or the steps can lose keys.
@@ -84,7 +82,6 @@ pub(crate) fn allow_replacement(
     console: &mut dyn Console,
     replacement: &mut Replacement,
     how: &MoveOptions,
-    risks: AcceptedRisks,
 ) -> io::Result<()> {
     let crashes = match how.plan_first {
         PlanFirst::Nothing => return Ok(()),
@@ -95,7 +92,7 @@ pub(crate) fn allow_replacement(
     let faults = Faults { crashes, ..Faults::default() };
     let limits = Limits { faults, by: By::Slotproof, time: how.plan_time };
     let (planned, ()) = with_processor_time(console, limits, |limits, before_search| {
-        Ok((super::replace::plan(replacement, limits, Some((risks, before_search)))?, ()))
+        Ok((super::replace::plan(replacement, limits, Some((how.accepted, before_search)))?, ()))
     })
     .map_err(|e| WayOn::Repeat.after(&io::Error::new(e.kind(), format!("{e}\nNothing was changed"))))?;
     let usual_risk = match replacement.needs_failover() {
@@ -108,7 +105,7 @@ pub(crate) fn allow_replacement(
         question: "Replace the node",
         usual_risk,
     };
-    judge(console, &planned, &replacement.survey.entry, (how, risks), &words)
+    judge(console, &planned, &replacement.survey.entry, how, &words)
 }
 
 /// The parts of sentences that name a change.
@@ -125,9 +122,10 @@ fn judge(
     console: &mut dyn Console,
     Planned { report, has_searched }: &Planned,
     entry: &str,
-    (how, risks): (&MoveOptions, AcceptedRisks),
+    how: &MoveOptions,
     words: &Words,
 ) -> io::Result<()> {
+    let risks = how.accepted;
     let Words { nothing, done, question, usual_risk } = words;
     let details = format!(
         "`slotproof plan {entry}` with the same change shows the details, and has the options for other faults."

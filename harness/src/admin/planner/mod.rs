@@ -31,6 +31,7 @@ mod laboratory;
 mod members;
 mod moves;
 mod notes;
+mod options;
 mod part;
 mod preflight;
 mod reads;
@@ -80,6 +81,7 @@ pub use faults::Faults;
 pub(crate) use guard::{allow_replacement, choose};
 pub(crate) use moves::Choice;
 use moves::Moves;
+pub use options::{MoveOptions, PlanFirst};
 use part::{Part, Way};
 pub use reads::{ReadCheck, ReadOutcome, Reads};
 pub(crate) use repair::{CheckedRepair, Checker, Sight, examine};
@@ -99,17 +101,6 @@ pub(crate) use unmodified::replaced_targets;
 const TAKEOVER: &str = "A takeover gives the guarantee of a linearizable shard up, until all nodes of that shard \
     have heard of it. A member needs none: use --force";
 const MEMBER_STAYS: &str = "the new master does not fail permanently while it is the only member";
-
-/// Like [`report`], but returns only what the worlds have shown. Checks without a result are listed in
-/// [`Answer::not_tried`].
-///
-/// # Errors
-/// As [`report`].
-pub fn plan(entry: &str, access: &Access, change: &Change, limits: &Limits) -> io::Result<Answer> {
-    let Report { mut answer, unchecked, .. } = report(entry, access, change, limits)?;
-    answer.not_tried.extend(unchecked);
-    Ok(answer)
-}
 
 /// Plans a change of the cluster that the node at `entry` (`host:port`) belongs to.
 ///
@@ -197,26 +188,11 @@ fn removal(survey: &mut Survey, name: &str) -> io::Result<(members::Leaver, Vec<
     Ok((members::Leaver { id, is_replaced: false, unlinked }, removable(survey, id, Consent::Spare)?))
 }
 
-/// Like [`report_for`], for `reshard --ranges`: these slots move to the master `to`.
+/// Like [`report_with`], for `reshard --ranges`: these slots move to the master `to`.
 ///
 /// # Errors
 /// As [`report_for`], and when that master owns all these slots.
 pub fn report_slots(
-    entry: &str,
-    access: &Access,
-    (slots, to): (&[u16], &str),
-    limits: &Limits,
-    tool: Tool,
-    strategy: Strategy,
-) -> io::Result<Report> {
-    report_slots_with(entry, access, (slots, to), limits, tool, strategy.into())
-}
-
-/// Like [`report_slots`], with all terms of a move.
-///
-/// # Errors
-/// As [`report_slots`].
-pub fn report_slots_with(
     entry: &str,
     access: &Access,
     (slots, to): (&[u16], &str),

@@ -4,8 +4,9 @@ use std::fmt;
 use std::io;
 use std::time::Duration;
 
-use slotproof::admin::manager::{Console, MoveOptions, PlanFirst, Progress};
-use slotproof::admin::operate::{FixOptions, fix_with};
+use slotproof::admin::manager::{Console, Progress};
+use slotproof::admin::operate::{FixOptions, fix};
+use slotproof::admin::planner::{MoveOptions, PlanFirst};
 use slotproof::admin::reshard::Access;
 use slotproof::lab::cluster::{Cluster, Node, Program};
 
@@ -36,7 +37,7 @@ fn verdicts(cluster: &Cluster, plan_first: PlanFirst) -> io::Result<Vec<String>>
         MoveOptions { yes: true, plan_first, plan_time: Duration::from_secs(3600), ..MoveOptions::default() };
     let (mut lines, mut options) = (Lines(Vec::new()), FixOptions::default());
     options.accept_misplaced = true;
-    fix_with(&mut lines, &cluster.nodes[2].address(), &Access::default(), &options, &how)?;
+    fix(&mut lines, &cluster.nodes[2].address(), &Access::default(), &options, &how)?;
     Ok(lines.0.into_iter().filter(|line| line.contains(" explored")).collect())
 }
 

@@ -114,7 +114,7 @@ impl Pair<'_> {
             return Ok(keys);
         }
         let before = digests(&mut self.master, &keys)?;
-        catch_up(&mut self.master, &mut self.replica, self.options.stall_time)?;
+        catch_up(&mut self.master, &mut self.replica, self.options.plan.stall_time)?;
         let copies = digests(&mut self.replica, &keys)?;
         let differs = |copy: Option<u64>, original: Option<u64>| copy.is_none() || copy != original;
         let rest = keys.into_iter().zip(copies).zip(before).filter(|((_, copy), it)| differs(*copy, *it));

@@ -140,7 +140,7 @@ pub(super) fn wait_for_file(console: &mut dyn Console, node: &mut Peer, limit: D
 /// # Errors
 /// When the file stays incomplete, unless the operator has given up the last copy.
 pub(crate) fn await_file(console: &mut dyn Console, node: &mut Peer, consent: Consent) -> io::Result<()> {
-    match wait_for_file(console, node, super::ReplaceOptions::default().stall_time) {
+    match wait_for_file(console, node, super::ReplaceOptions::default().plan.stall_time) {
         Err(why) if consent == Consent::Last => {
             console.warn(format_args!("A restart may lose the keys: {why}."))
         }

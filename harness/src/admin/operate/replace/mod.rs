@@ -20,9 +20,9 @@ use super::{Run, add_node, change, del_node, destroy, failover, views};
 use crate::admin::manager::replacement::{Replacement, Stage};
 use crate::admin::manager::shell::quote;
 use crate::admin::manager::{
-    self, AGREEMENT, Console, JOINING, MoveOptions, Survey, Way, copies, counted, failed, within,
+    self, AGREEMENT, Console, JOINING, Survey, Way, copies, counted, failed, within,
 };
-use crate::admin::planner::{self, AcceptedRisks};
+use crate::admin::planner::{self, MoveOptions};
 use crate::admin::readiness::Needs;
 use crate::admin::reshard::{Access, Peer};
 use compare::{Compared, Pair};
@@ -34,27 +34,18 @@ const MAX_STEPS: usize = 10;
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct ReplaceOptions {
-    /// What is explored first, and for how long. The options of MIGRATE have no effect.
+    /// What is explored first, which risks are accepted, and how long a replica may make no progress or take
+    /// to rewrite its append-only file. The options of moving slots have no effect.
     pub plan: MoveOptions,
     /// Whether all keys of the new node are compared with those of its master.
     pub compare: bool,
     /// The longest pause of writes for comparing keys that change all the time.
     pub pause_time: Duration,
-    /// How long a replica may make no progress, or take to rewrite its append-only file.
-    pub stall_time: Duration,
-    /// The risks that do not stop the replacement.
-    pub accepted: AcceptedRisks,
 }
 
 impl Default for ReplaceOptions {
     fn default() -> Self {
-        Self {
-            plan: MoveOptions::default(),
-            compare: true,
-            pause_time: Duration::from_secs(1),
-            stall_time: Duration::from_secs(300),
-            accepted: AcceptedRisks::default(),
-        }
+        Self { plan: MoveOptions::default(), compare: true, pause_time: Duration::from_secs(1) }
     }
 }
 
@@ -87,7 +78,7 @@ fn take_steps(
     let Some(mut found) = Replacement::find(old, new, access)? else {
         return Ok(format!("Nothing was left to do: {old} has left, and {new} is part of a cluster."));
     };
-    planner::allow_replacement(console, &mut found, &options.plan, options.accepted)?;
+    planner::allow_replacement(console, &mut found, &options.plan)?;
     Needs::of_replacement(&found, options.compare).require(&mut found.survey)?;
     run.require(Goal::Joined(found.new));
     for _ in 0..MAX_STEPS {
@@ -140,7 +131,7 @@ fn step(
         }
         _ => {
             // Another program, or an election, may have promoted the new node.
-            follow::wait_for_file(console, &mut connect(&mut it.survey, &it.new)?, options.stall_time)?;
+            follow::wait_for_file(console, &mut connect(&mut it.survey, &it.new)?, options.plan.stall_time)?;
             gather_replicas(console, it, options)?;
             del_node::remove(console, run, &mut it.survey.again()?, it.old, Consent::Spare)
         }
@@ -168,8 +159,8 @@ fn copy(
     let stays = stays(it);
     let explained = |e: io::Error| io::Error::new(e.kind(), format!("{e}\n{stays}"));
     console.step(format_args!("Waiting until {new} has the data of {source}"));
-    follow::synchronise(console, &mut master, &mut replica, options.stall_time).map_err(explained)?;
-    follow::wait_for_file(console, &mut replica, options.stall_time).map_err(explained)?;
+    follow::synchronise(console, &mut master, &mut replica, options.plan.stall_time).map_err(explained)?;
+    follow::wait_for_file(console, &mut replica, options.plan.stall_time).map_err(explained)?;
     views::await_member(console, &mut it.survey, it.new).map_err(explained)?;
     if !options.compare {
         console.warn(format_args!("The keys are not compared."));
@@ -195,7 +186,7 @@ fn check_again(
     master: NodeId,
     options: &ReplaceOptions,
 ) -> io::Result<()> {
-    let mut gate = Gate::new(&it.survey, &options.plan, options.stall_time).accepting(options.accepted);
+    let mut gate = Gate::new(&it.survey, &options.plan);
     gate.before_replacement(console, [it.old, it.new, master])
         .map_err(|e| failed(format!("{e}.\nDo not leave it as it is: it could be elected. {}", stays(it))))
 }
@@ -229,7 +220,7 @@ fn gather_replicas(
         if master == old {
             destroy::send(&mut it.survey, Step::Replicate(replica, new), Consent::Spare)?;
         }
-        follow::synchronise(console, &mut leader, &mut follower, options.stall_time)?;
+        follow::synchronise(console, &mut leader, &mut follower, options.plan.stall_time)?;
     }
     // Until the old master has synchronised, nothing shows that the new one has all its writes.
     if it.survey.member(&old).is_some_and(|member| member.master == Some(new)) {
