@@ -79,22 +79,22 @@ impl Login {
         words.into_iter().map(String::from).collect()
     }
 
-    /// Returns the access data, with `patience` as the time limit for one reply. It also chooses
-    /// whether this process connects with TLS.
+    /// Returns the access data, with `patience` as the time limit for one reply.
     pub(super) fn access(&self, patience: Duration) -> io::Result<Access> {
         let urls = FROM_URLS.get_or_init(FromUrls::default);
         let files = [&self.cacert, &self.cacertdir, &self.cert, &self.key];
         let has_options = files.iter().any(|file| file.is_some()) || self.sni.is_some() || self.insecure;
+        let mut tls = None;
         if self.tls || has_options || urls.tls == Some(true) {
             let mut options = TlsOptions::default();
             [options.cacert, options.cacertdir, options.cert, options.key] = files.map(Clone::clone);
             (options.sni, options.insecure) = (self.sni.clone(), self.insecure);
-            Tls::set_for_process(Some(Tls::new(options)?));
+            tls = Some(Tls::new(options)?);
         }
         let of_environment =
             || ["VALKEYCLI_AUTH", "REDISCLI_AUTH"].iter().find_map(|it| std::env::var(it).ok());
         let password = self.password.clone().or_else(|| urls.password.clone()).or_else(of_environment);
-        Ok(Access { user: self.user.clone().or_else(|| urls.user.clone()), password, patience })
+        Ok(Access { user: self.user.clone().or_else(|| urls.user.clone()), password, patience, tls })
     }
 }
 

@@ -31,7 +31,7 @@ pub(crate) fn find(survey: &Survey, master: NodeId, reading: &Reading) -> Vec<Fo
     let known = Vec::from_iter(survey.members.iter().map(Member::address).chain(absent));
     links.retain(|link| !known.iter().any(|address| is_address(link, address)));
     // A follower can announce any address, so it must not get the operator's password.
-    let access = Access { patience: survey.access.patience.min(AGREEMENT), ..Access::default() };
+    let access = Access { patience: survey.access.patience.min(AGREEMENT), ..survey.access.anonymous() };
     let name = survey.called(&master);
     let follower = |link: String| {
         let node = Member::at(&link, &access).ok();

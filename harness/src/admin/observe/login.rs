@@ -3,7 +3,7 @@
 use std::io;
 
 use crate::admin::reshard::info::{Told, directive};
-use crate::admin::reshard::{Access, Peer, short};
+use crate::admin::reshard::{Peer, short};
 use crate::admin::resp::Value;
 
 /// What happens when a node logs in at another.
@@ -29,7 +29,7 @@ impl Login {
             "" => vec!["PING"],
             password => ["AUTH"].into_iter().chain(name.as_deref()).chain([password]).collect(),
         };
-        let access = Access { patience: to.patience(), ..Access::default() };
+        let access = to.access().anonymous();
         let reply = Peer::open(&to.host, to.port, &access)?.call(&request)?;
         // The certificate of a node can log it in, and this tool has another one.
         if password.is_empty() && to.directive("tls-auth-clients-user")?.is_some_and(|field| field != "off") {

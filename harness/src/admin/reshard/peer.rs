@@ -41,11 +41,13 @@ pub struct Access {
     pub password: Option<String>,
     /// The time limit for connecting, and for one reply.
     pub patience: Duration,
+    /// The certificates for all connections. `None` stands for connections without TLS.
+    pub tls: Option<Tls>,
 }
 
 impl Default for Access {
     fn default() -> Self {
-        Self { user: None, password: None, patience: Duration::from_secs(60) }
+        Self { user: None, password: None, patience: Duration::from_secs(60), tls: None }
     }
 }
 
@@ -54,11 +56,16 @@ impl fmt::Debug for Access {
         let password = self.password.as_ref().map(|_| "...");
         let mut shown = f.debug_struct("Access");
         shown.field("user", &self.user).field("password", &password);
-        shown.field("patience", &self.patience).finish()
+        shown.field("patience", &self.patience).finish_non_exhaustive()
     }
 }
 
 impl Access {
+    /// Returns this access without its user and its password.
+    pub(crate) fn anonymous(&self) -> Self {
+        Self { user: None, password: None, ..self.clone() }
+    }
+
     /// Returns the AUTH command, if there is a password.
     fn login(&self) -> Option<Vec<&str>> {
         let password = self.password.as_deref()?;
@@ -135,9 +142,9 @@ impl Peer {
         }
     }
 
-    /// Returns the time limit for connecting, and for one reply.
-    pub(crate) fn patience(&self) -> Duration {
-        self.access.patience
+    /// Returns how this peer connects and logs in.
+    pub(crate) fn access(&self) -> &Access {
+        &self.access
     }
 
     /// Returns its address as `host:port`.
@@ -625,7 +632,7 @@ impl Peer {
         let target =
             if self.host.contains(':') { format!("[{}]:{}", self.host, self.port) } else { address.clone() };
         let mut connection =
-            Connection::open_with(&target, self.access.patience, Tls::for_process().as_ref())
+            Connection::open_with(&target, self.access.patience, self.access.tls.as_ref())
                 .map_err(|e| io::Error::new(e.kind(), format!("{address}: cannot connect: {e}")))?;
         if self.access.patience > SILENCE && Lookout::of(&address).is_some() {
             connection.look_out(address, Lookout::has_vanished, self.access.patience)?;

@@ -2,7 +2,7 @@
 
 use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, TcpStream};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use slotproof_node::net::BlockingConnection;
@@ -11,8 +11,6 @@ use slotproof_node::net::tls::{Connector, is_alert};
 
 /// Time limit for finding out whether a server speaks TLS.
 const PROBE_LIMIT: Duration = Duration::from_secs(2);
-
-static FOR_PROCESS: RwLock<Option<Tls>> = RwLock::new(None);
 
 /// The certificates with which connections are opened.
 #[derive(Clone, Debug)]
@@ -29,17 +27,6 @@ impl Tls {
     pub fn new(options: TlsOptions) -> io::Result<Self> {
         let connector = Connector::new(&options).map_err(io::Error::other)?;
         Ok(Self { options: Arc::new(options), connector })
-    }
-
-    /// Chooses how all functions of [`crate::admin`] in this process connect to nodes from now on. With
-    /// `None`, which is the default, they use no TLS.
-    pub fn set_for_process(tls: Option<Self>) {
-        *FOR_PROCESS.write().unwrap_or_else(PoisonError::into_inner) = tls;
-    }
-
-    /// Returns what [`Self::set_for_process`] has chosen.
-    pub fn for_process() -> Option<Self> {
-        FOR_PROCESS.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Returns the arguments with which `redis-cli` connects in this way.

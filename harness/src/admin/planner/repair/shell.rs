@@ -25,7 +25,7 @@ const PASSWORD: &str = "PASSWORD-FROM-INPUT";
 pub(super) fn redis_cli(address: &str, access: &Access) -> String {
     let (host, port) = address.rsplit_once(':').unwrap_or((address, ""));
     let tls: String =
-        Tls::for_process().iter().flat_map(Tls::arguments).map(|word| format!(" {}", quote(&word))).collect();
+        access.tls.iter().flat_map(Tls::arguments).map(|word| format!(" {}", quote(&word))).collect();
     let user = access.user.as_ref().map_or(String::new(), |user| format!(" --user {}", quote(user)));
     format!("redis-cli -e -h {} -p {}{tls}{user}", quote(host), quote(port))
 }
