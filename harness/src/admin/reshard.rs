@@ -48,6 +48,7 @@ pub use self::gather::Gathered;
 pub(crate) use self::guard::agreement::CHANNEL as BARRIER_CHANNEL;
 pub(crate) use self::guard::{Claim, Kept, has_saved_journals};
 pub(crate) use self::lookout::Lookout;
+pub use self::lookout::SharedLookout;
 pub use self::peer::before_passwords;
 pub use self::peer::{Access, Peer};
 pub(crate) use self::peer::{Origin, short};

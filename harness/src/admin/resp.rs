@@ -11,8 +11,9 @@ use std::time::Duration;
 
 use slotproof_node::net::BlockingConnection;
 
+pub(crate) use paced::HasVanished;
+use paced::Paced;
 pub(crate) use paced::SILENCE;
-use paced::{HasVanished, Paced};
 pub use tls::{Tls, TlsOptions};
 
 /// The code of the error of a request that may or may not take effect.
@@ -147,13 +148,8 @@ impl Connection {
     }
 
     /// Lets `has_vanished` end a wait before the time limit.
-    pub(crate) fn look_out(
-        &mut self,
-        address: String,
-        has_vanished: HasVanished,
-        patience: Duration,
-    ) -> io::Result<()> {
-        self.stream.get_mut().lookout = Some((address, has_vanished));
+    pub(crate) fn look_out(&mut self, has_vanished: HasVanished, patience: Duration) -> io::Result<()> {
+        self.stream.get_mut().lookout = Some(has_vanished);
         self.set_patience(patience)
     }
 

@@ -94,7 +94,13 @@ impl Login {
         let of_environment =
             || ["VALKEYCLI_AUTH", "REDISCLI_AUTH"].iter().find_map(|it| std::env::var(it).ok());
         let password = self.password.clone().or_else(|| urls.password.clone()).or_else(of_environment);
-        Ok(Access { user: self.user.clone().or_else(|| urls.user.clone()), password, patience, tls })
+        Ok(Access {
+            user: self.user.clone().or_else(|| urls.user.clone()),
+            password,
+            patience,
+            tls,
+            ..Access::default()
+        })
     }
 }
 

@@ -14,7 +14,7 @@ use super::confirm::{RETRY_PAUSE, Retries, TARGET_REPLIED, lacks_replica};
 use super::guard::NO_JOURNAL;
 use super::peer::{Peer, error_reply, short};
 use super::waits::pause;
-use super::{Lookout, Move, MoveStep, Observer, Operator, Route};
+use super::{Move, MoveStep, Observer, Operator, Route};
 use crate::admin::resp::Value;
 
 /// How often a MIGRATE is repeated after IOERR, or after the target had copies of keys.
@@ -269,7 +269,7 @@ impl Operator {
         self.refuse_restarted(&[it.from, it.to])?;
         self.guard.note_batch(it);
         let before = self.source_before(it)?;
-        Lookout::expect_work(self.master(&it.from)?.address(), self.large_bytes(it, keys));
+        login.lookout.expect_work(self.master(&it.from)?.address(), self.large_bytes(it, keys));
         let (option, begun) = (replace.then_some("REPLACE"), Instant::now());
         let reply = match self.guard.is_recording {
             true => self.migrate_with_journal(it, (&route, option), keys, observer),

@@ -1,8 +1,5 @@
 //! Tells a node that has vanished from one that is busy. Both are silent and close no connection, so
 //! the other nodes are asked.
-//!
-//! The table belongs to the process, because a run opens connections in many places and threads, and
-//! the released [`Access`] cannot carry it there.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -11,14 +8,37 @@ use std::time::{Duration, Instant};
 use slotproof_model::{Flags, NodeId, SavedNode};
 
 use super::{Access, Peer};
-use crate::admin::resp::{SILENCE, split_address};
+use crate::admin::resp::{HasVanished, SILENCE, split_address};
 
 /// How long a node without a successor may be silent, in addition to three node timeouts.
 const MARGIN: Duration = Duration::from_secs(15);
 /// The least speed of a MIGRATE with a large key, in bytes of memory for each second.
 const SLOWEST: u64 = 1 << 20;
 
-static LOOKOUTS: Mutex<Vec<Weak<Lookout>>> = Mutex::new(Vec::new());
+/// The place where all copies of an [`Access`] find the lookout of the current run. A run learns its
+/// nodes only after it has made such copies.
+#[derive(Clone, Debug, Default)]
+pub struct SharedLookout(Arc<Mutex<Weak<Lookout>>>);
+
+impl SharedLookout {
+    /// Returns the lookout, if it watches the node at this address.
+    pub(super) fn of(&self, address: &str) -> Option<Arc<Lookout>> {
+        lock(&self.0).upgrade().filter(|it| it.nodes.contains_key(address))
+    }
+
+    /// Notes that a source is about to send at most this number of bytes in large keys.
+    pub(super) fn expect_work(&self, address: String, bytes: u64) {
+        if let Some(it) = self.of(&address) {
+            lock(&it.state).work.insert(address, Duration::from_secs(bytes / SLOWEST));
+        }
+    }
+
+    /// Returns the question that a connection to this address asks during a silence.
+    pub(super) fn question(&self, address: String) -> HasVanished {
+        let shared = self.clone();
+        Box::new(move |silence| shared.of(&address).and_then(|it| it.judge(&address, silence)) == Some(true))
+    }
+}
 
 /// The nodes of one cluster. While this value lives, new connections to them notice if they vanish.
 pub(crate) struct Lookout {
@@ -47,25 +67,8 @@ impl Lookout {
         // With this time limit, the wait for a witness asks no further witness.
         let access = Access { patience: SILENCE, ..access.clone() };
         let it = Arc::new(Self { access, nodes, state: Mutex::default() });
-        let mut all = lock(&LOOKOUTS);
-        all.retain(|other| other.strong_count() > 0);
-        all.push(Arc::downgrade(&it));
+        *lock(&it.access.lookout.0) = Arc::downgrade(&it);
         it
-    }
-
-    pub(super) fn of(address: &str) -> Option<Arc<Self>> {
-        lock(&LOOKOUTS).iter().filter_map(Weak::upgrade).find(|it| it.nodes.contains_key(address))
-    }
-
-    /// Notes that a source is about to send at most this number of bytes in large keys.
-    pub(super) fn expect_work(address: String, bytes: u64) {
-        if let Some(it) = Self::of(&address) {
-            lock(&it.state).work.insert(address, Duration::from_secs(bytes / SLOWEST));
-        }
-    }
-
-    pub(super) fn has_vanished(address: &str, silence: Duration) -> bool {
-        Self::of(address).and_then(|it| it.judge(address, silence)).unwrap_or(false)
     }
 
     fn judge(&self, address: &str, silence: Duration) -> Option<bool> {

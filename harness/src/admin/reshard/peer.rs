@@ -16,7 +16,7 @@ use slotproof_model::{Slot, SlotSet, key_slot};
 
 use super::ahead::Ahead;
 use super::limits::of_reply;
-use super::lookout::Lookout;
+use super::lookout::SharedLookout;
 use super::session::{Session, is_repeatable};
 use crate::admin::resp::{Connection, IN_DOUBT, SILENCE, Tls, Value, info_field};
 
@@ -43,11 +43,19 @@ pub struct Access {
     pub patience: Duration,
     /// The certificates for all connections. `None` stands for connections without TLS.
     pub tls: Option<Tls>,
+    /// What ends the wait for a node that has vanished. Each change sets it up by itself.
+    pub lookout: SharedLookout,
 }
 
 impl Default for Access {
     fn default() -> Self {
-        Self { user: None, password: None, patience: Duration::from_secs(60), tls: None }
+        Self {
+            user: None,
+            password: None,
+            patience: Duration::from_secs(60),
+            tls: None,
+            lookout: SharedLookout::default(),
+        }
     }
 }
 
@@ -634,8 +642,8 @@ impl Peer {
         let mut connection =
             Connection::open_with(&target, self.access.patience, self.access.tls.as_ref())
                 .map_err(|e| io::Error::new(e.kind(), format!("{address}: cannot connect: {e}")))?;
-        if self.access.patience > SILENCE && Lookout::of(&address).is_some() {
-            connection.look_out(address, Lookout::has_vanished, self.access.patience)?;
+        if self.access.patience > SILENCE && self.access.lookout.of(&address).is_some() {
+            connection.look_out(self.access.lookout.question(address), self.access.patience)?;
         }
         let login = self.access.login().map(|words| Vec::from_iter(words.into_iter().map(Vec::from)));
         for words in login.iter().chain(self.session.settings.values()) {

@@ -3,6 +3,7 @@
 //!
 //! It also ends the wait for a server that is known to have vanished, which closes no connection.
 
+use std::fmt;
 use std::io::{self, Read, Write};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -15,18 +16,23 @@ const MIN_SPEED: u64 = 16 << 10;
 /// How long a server may be silent between two calls of a [`HasVanished`].
 pub(crate) const SILENCE: Duration = Duration::from_secs(1);
 
-/// Returns whether the server at an address has vanished, after it has been silent for some time.
-pub(crate) type HasVanished = fn(&str, Duration) -> bool;
+/// Returns whether the server has vanished, after it has been silent for some time.
+pub(crate) type HasVanished = Box<dyn Fn(Duration) -> bool + Send + Sync>;
 
 /// A socket that measures the speed of the current reply.
-#[derive(Debug)]
 pub(super) struct Paced {
     pub(super) connection: BlockingConnection,
     /// When the first bytes of the reply were read, and how many bytes were read since.
     reply: Option<(Instant, u64)>,
     /// The time limit for each read and each write.
     limit: Mutex<Duration>,
-    pub(super) lookout: Option<(String, HasVanished)>,
+    pub(super) lookout: Option<HasVanished>,
+}
+
+impl fmt::Debug for Paced {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.connection.fmt(f)
+    }
 }
 
 impl Paced {
@@ -50,7 +56,7 @@ impl Paced {
         &mut self,
         mut step: impl FnMut(&mut BlockingConnection) -> io::Result<usize>,
     ) -> io::Result<usize> {
-        let Some((address, has_vanished)) = &self.lookout else { return step(&mut self.connection) };
+        let Some(has_vanished) = &self.lookout else { return step(&mut self.connection) };
         let begun = Instant::now();
         loop {
             let (tried, result) = (Instant::now(), step(&mut self.connection));
@@ -58,7 +64,7 @@ impl Paced {
             // A socket that does not block gives the same error at once.
             let is_silent = matches!(kind, Some(io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut))
                 && tried.elapsed() > SILENCE / 2;
-            if !is_silent || begun.elapsed() >= self.limit() || has_vanished(address, begun.elapsed()) {
+            if !is_silent || begun.elapsed() >= self.limit() || has_vanished(begun.elapsed()) {
                 return result;
             }
         }
