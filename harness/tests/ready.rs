@@ -470,9 +470,10 @@ fn a_node_that_is_alone_is_not_advised_to_take_all_slots() -> io::Result<()> {
 
 #[test]
 #[ignore = "needs Redis 8.8"]
-fn a_user_of_the_release_without_dump_still_moves_slots_by_a_job() -> io::Result<()> {
+fn a_user_without_dump_gets_a_job_only_by_choice() -> io::Result<()> {
     let cluster = cluster(&redis_8(), 4, &[])?;
     cluster.live().try_for_each(|node| node.ask("ACL SETUSER default -dump").map(drop))?;
-    says(&tool_on(&cluster, RESHARD)?.success()?, &["needs +dump"]);
+    all_name(&cluster, &[RESHARD], "dump")?;
+    tool_on(&cluster, &format!("{RESHARD} --migration atomic"))?.success()?;
     cluster.nodes[1].ask("GET {06S}").map(drop)
 }

@@ -2,8 +2,6 @@
 
 use std::io;
 
-use slotproof_model::recipe::Atomic;
-
 use crate::admin::manager::{Console, Survey, failed, jobs};
 use crate::admin::observe::Reading;
 use crate::admin::planner::{MoveOptions, PlanFirst, Strategy};
@@ -37,16 +35,6 @@ impl MoveOptions {
                 ));
                 Ok(Strategy::Atomic)
             }
-            // Only a plan can tell whether the job is an acceptable substitute for the journal.
-            None if wanted == Strategy::Auto
-                && self.plan_first != PlanFirst::Nothing
-                && lacks_dump(survey, moves)? =>
-            {
-                console.warn(format_args!(
-                    "The guarded move needs +dump, so the slots move by atomic migration."
-                ));
-                Ok(Strategy::Atomic)
-            }
             None => Ok(wanted),
             Some(why) if wanted == Strategy::Atomic || super::views::has_views(survey) => {
                 Err(failed(format!("an atomic migration is not possible: {why}. No slot was moved")))
@@ -67,15 +55,4 @@ fn needs_job(survey: &mut Survey, moves: &[Move]) -> io::Result<bool> {
     // No slot has this number, so the request changes nothing.
     Ok(Reading::take_sections(source, &[])?.version().is_some()
         && source.call(&["CLUSTER", "SETSLOT", "-1", "STABLE"])?.is_denied())
-}
-
-/// Whether a journal needs DUMP, the user lacks it, and a job could move the slots. The manual of
-/// release b8132e00 asks for DUMP only between different servers.
-fn lacks_dump(survey: &mut Survey, moves: &[Move]) -> io::Result<bool> {
-    let Some(first) = moves.iter().find(|it| survey.replicas_of(&it.to) > 0) else { return Ok(false) };
-    let [source, target] = survey.peers([first.from, first.to])?;
-    let atomic = source.atomic()?;
-    Ok(matches!(atomic, Some(Atomic::Valkey | Atomic::Redis))
-        && target.atomic()? == atomic
-        && source.call(&["DUMP", "slotproof:rights"])?.is_denied())
 }
