@@ -132,33 +132,18 @@ fn a_target_of_valkey_needs_the_users_and_functions_of_its_source() -> io::Resul
     clients_need_their_users_and_functions(&valkey())
 }
 
-/// The manual of b8132e00 gives the user of a reshard none of these rights, and that of `replace` has ACL USERS.
 #[test]
 #[ignore = "slow"]
-fn a_user_of_the_release_goes_on_unless_something_speaks_against_it() -> io::Result<()> {
-    let mut cluster = cluster(&slotproof(), 3, &[])?;
-    cluster.add(&slotproof())?;
-    let (source, target, new) = (&cluster.nodes[0], &cluster.nodes[1], &cluster.nodes[3]);
-    let grant =
-        |rules| cluster.live().try_for_each(|it| it.ask(&format!("ACL SETUSER default {rules}")).map(drop));
-    let code = "#!lua name=cart\nredis.register_function('one', function() return 1 end)";
-    let load = |node: &Node| node.connect()?.ask(&["FUNCTION", "LOAD", code]);
-    grant("-acl|list -acl|users -function|list -command|info")?;
-    load(source)?;
-    all_name(&cluster, &[RESHARD], "ACL SETUSER default +function|list")?;
-    load(target)?;
-    done(&["add-node", &new.address(), &source.address()])?;
-    let grow = RESHARD.replace("TO --ranges 0", &format!("{} --ranges 1", new.address()));
-    says(&tool_on(&cluster, &grow)?.success()?, &["+acl|list"]);
-    let out = tool_on(&cluster, &format!("{PLAN} --verbose"))?.success()?;
-    says(&out, &[", if the nodes have the same users", "+acl|list", "+command|info", "+function|list"]);
-    grant("+acl|users")?;
-    source.ask("ACL SETUSER shop on >secret")?;
-    all_name(&cluster, &[RESHARD], "lacks these users")?;
-    target.ask("ACL SETUSER shop on >secret")?;
-    grant("-acl|users")?;
-    tool_on(&cluster, RESHARD)?.success()?;
-    target.ask("GET {06S}").map(drop)
+fn a_comparison_that_is_denied_stops_a_move() -> io::Result<()> {
+    let cluster = cluster(&slotproof(), 3, &[])?;
+    let all = |request: &[&str]| cluster.live().try_for_each(|it| it.connect()?.ask(request).map(drop));
+    all(&["FUNCTION", "LOAD", "#!lua name=cart\nredis.register_function('one', function() return 1 end)"])?;
+    for command in ["acl|list", "command|info", "function|list"] {
+        all(&["ACL", "SETUSER", "default", "+@all", &format!("-{command}")])?;
+        all_name(&cluster, &[PLAN, RESHARD], &format!("+{command}"))?;
+    }
+    tool_on(&cluster, &format!("{RESHARD} --accept-risk unchecked"))?.success()?;
+    cluster.nodes[1].ask("GET {06S}").map(drop)
 }
 
 #[test]

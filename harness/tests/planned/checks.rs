@@ -201,7 +201,7 @@ fn a_refused_check_is_unknown_and_not_safe() -> io::Result<()> {
         assert_eq!(out.status.code(), Some(3), "{}", out.text());
         says(&out, &["\nSAFE without a fault, as far as it could be checked: ", text]);
     }
-    // A renamed ACL stops no move, like a denied one, and becomes a condition of the verdict.
+    // A renamed ACL stops no move, and becomes a condition of the verdict.
     let renamed = plan_of(&[("ACL LIST", "-ERR unknown command")])?.success()?;
     says(&renamed, &["if the nodes have the same users, commands and functions", "has the users of"]);
     Ok(())

@@ -68,8 +68,7 @@ pub(crate) enum Weight {
     Obstacle,
     /// An answer is missing. This stops a change like an obstacle.
     Unknown,
-    /// The user may not ask, and other answers suggest that the node is ready. The change can go on, and its
-    /// verdict names the condition.
+    /// An answer is missing, and the change can go on without it. Its verdict names the condition.
     Assumed,
     /// The change can go on.
     Warning,

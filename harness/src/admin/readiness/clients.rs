@@ -1,7 +1,7 @@
 //! Checks that the clients of one node find their users, commands and functions at another. No move of slots
 //! brings these along, and replication brings only the functions.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 
 use super::answer::{Lack, Weight};
@@ -22,14 +22,13 @@ const ONLY_USER: &str = "user default on nopass ~* &* +@all";
 
 /// A list that is compared, and a request that needs the right to read it.
 struct List {
-    of: &'static str,
     lack: Lack,
     request: &'static [&'static str],
 }
 
-const USERS: List = List { of: "users", lack: Lack::Users, request: &["ACL", "LIST"] };
-const COMMANDS: List = List { of: "commands", lack: Lack::Commands, request: &["COMMAND", "INFO", "get"] };
-const FUNCTIONS: List = List { of: "functions", lack: Lack::Functions, request: &["FUNCTION", "LIST"] };
+const USERS: List = List { lack: Lack::Users, request: &["ACL", "LIST"] };
+const COMMANDS: List = List { lack: Lack::Commands, request: &["COMMAND", "INFO", "get"] };
+const FUNCTIONS: List = List { lack: Lack::Functions, request: &["FUNCTION", "LIST"] };
 
 impl Check<'_> {
     /// Checks the commands and the users. `weight` is that of a user who would miss something.
@@ -57,13 +56,8 @@ impl Check<'_> {
                 present.unwrap_or_else(|| User::parse(ONLY_USER).into_iter().collect()),
             ),
             (Err(why), _) | (_, Err(why)) => {
-                let names = self.user_names(owner)?.zip(self.user_names(node)?);
-                if let Some((needed, present)) = &names {
-                    self.lacks_users([owner, node], weight, needed.difference(present));
-                }
-                let is_likely = names.is_some() || self.owner_stays;
                 let question = format!("whether {name} has the users of {from}");
-                return self.unanswered([owner, node], &USERS, is_likely, [question, why]);
+                return self.unanswered([owner, node], &USERS, true, [question, why]);
             }
         };
         needed.retain(|_, user| user.is_on);
@@ -141,9 +135,8 @@ impl Check<'_> {
         }
     }
 
-    /// Notes a comparison without a result. The change goes on if a node denies or has renamed the
-    /// request, and `is_likely` says that nothing shows a difference. Scripts that were written for
-    /// release b8132e00 have users without these permissions.
+    /// Notes a comparison without a result. A move goes on if a node has renamed the request, which no
+    /// permission can change, and `is_likely` says that nothing shows a difference.
     fn unanswered(
         &mut self,
         nodes: [&Node; 2],
@@ -168,20 +161,10 @@ impl Check<'_> {
                 (Weight::Assumed, format!("{question} ({why})"))
             }
             false => (Weight::Unknown, format!("{question} ({why})")),
-            true if is_likely => {
-                (Weight::Assumed, format!("whether the nodes have the same {} (NOPERM; {grant})", list.of))
-            }
             true => (Weight::Unknown, format!("{question} ({why}; {grant})")),
         };
         self.answer.add(weight, list.lack, nodes[1].id, text);
         Ok(())
-    }
-
-    fn user_names(&mut self, node: &Node) -> io::Result<Option<BTreeSet<String>>> {
-        Ok(match self.survey.peer(&node.id)?.call(&["ACL", "USERS"])? {
-            Value::Array(names) => names.iter().map(Value::text).collect(),
-            _ => None,
-        })
     }
 
     /// Returns the commands that clients of the owner have used, and those of them that the node has.
