@@ -232,24 +232,19 @@ fn old_names_of_worlds_and_keys_are_found() {
 
 #[test]
 fn counterexamples_are_replayed() {
-    for file in ["58f4022", "b8132e00", "0.1.2"].map(|it| files(&format!("{it}/counterexamples"))).concat() {
-        let (status, text) = run(&["replay", file.to_str().unwrap()]);
-        assert!(status == 0 && text.contains("The model does the same"), "{}: {text}", file.display());
-        assert_eq!(text.contains("replica_validity_factor = 0"), file.ends_with("liar-old-backup-L1.txt"));
-    }
-}
-
-#[test]
-fn only_a_text_of_58f4022_gets_the_world_of_that_release() {
-    let old = fs::read_to_string(released("58f4022/counterexamples/liar-old-backup-L1.txt")).unwrap();
+    // In 58f4022 a restarted replica was a candidate at once. The changelog gives this step.
     let dir = tempfile::tempdir().unwrap();
-    let file = dir.path().join("L1.txt");
-    for changed in
-        [format!("{}\n{old}", retrace::version_line()), old.replace("epoch 3 -> 0", "epoch 3 -> 1")]
-    {
-        fs::write(&file, changed).unwrap();
-        let (status, text) = run(&["replay", file.to_str().unwrap()]);
-        assert!(status == 1 && text.contains("Step 2 has other consequences"), "{text}");
+    let world = dir.path().join("liar-old-backup.toml");
+    fs::write(&world, "like = 'liar-old-backup'\n[options]\nreplica_validity_factor = 0").unwrap();
+    for file in ["58f4022", "b8132e00", "0.1.2"].map(|it| files(&format!("{it}/counterexamples"))).concat() {
+        let mut words = vec!["replay", file.to_str().unwrap()];
+        if file.ends_with("liar-old-backup-L1.txt") {
+            let (status, text) = run(&words);
+            assert!(status == 1 && text.contains("Step 2 has other consequences"), "{text}");
+            words.extend(["--world", world.to_str().unwrap()]);
+        }
+        let (status, text) = run(&words);
+        assert!(status == 0 && text.contains("The model does the same"), "{}: {text}", file.display());
     }
 }
 

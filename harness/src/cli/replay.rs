@@ -9,7 +9,7 @@ use slotproof::input::read_text;
 use slotproof::lab::cluster::Program;
 use slotproof::lab::replay::{
     Row, Servers, Setup, Verdict, departure_with_advice, files, is_end_of_walk, live_on, replay_all_on,
-    scenario_in, table, world_of_58f4022,
+    scenario_in, table,
 };
 use slotproof_model::check::explore::Counterexample;
 use slotproof_model::check::limits::{MAX_COUNTEREXAMPLE_BYTES, MAX_WORLD_BYTES};
@@ -157,11 +157,6 @@ fn contents(file: &Path, max_bytes: usize) -> Result<String, Failure> {
 }
 
 fn story(args: &Replay, text: &str, told: &Told, world: &World, setups: &[Servers]) -> Result<bool, Failure> {
-    let earlier = world_of_58f4022(text, told, world);
-    if earlier.is_some() {
-        out::line("This file is replayed with `replica_validity_factor = 0`, as in release 58f4022.\n");
-    }
-    let world = earlier.as_ref().unwrap_or(world);
     let name = &world.scenario().name;
     let (path, departure) = follow(world, told);
     let found = Counterexample { path, lasso: None };

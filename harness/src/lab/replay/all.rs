@@ -12,7 +12,7 @@ use slotproof_model::check::meanings::property_in_words;
 use slotproof_model::check::retrace::{Told, follow, read};
 use slotproof_model::check::world::{Deed, World};
 
-use super::{Servers, Setup, Verdict, departure_with_advice, live_on, lock, scenario, world_of_58f4022};
+use super::{Servers, Setup, Verdict, departure_with_advice, live_on, lock, scenario};
 use crate::input::{files_below, read_text};
 
 /// How often a story is tried in which a node suspects another. The node has a short node timeout then, so a
@@ -101,13 +101,12 @@ fn replay_file(file: &Path, setups: &[Servers]) -> io::Result<Vec<Row>> {
     if stories.is_empty() {
         return Err(io::Error::other("there is no counterexample in it"));
     }
-    stories.iter().map(|told| replay_story(&text, told, setups)).collect()
+    stories.iter().map(|told| replay_story(told, setups)).collect()
 }
 
-fn replay_story(text: &str, told: &Told, setups: &[Servers]) -> io::Result<Row> {
+fn replay_story(told: &Told, setups: &[Servers]) -> io::Result<Row> {
     let world =
         World::new(scenario(told, None, None).map_err(io::Error::other)?).map_err(io::Error::other)?;
-    let world = world_of_58f4022(text, told, &world).unwrap_or(world);
     let (path, departure) = follow(&world, told);
     if let Some(departure) = departure {
         return Err(io::Error::other(departure_with_advice(&departure, world.scenario())));

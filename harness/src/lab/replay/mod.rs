@@ -42,7 +42,7 @@ use slotproof_model::check::scenario::{Scenario, ScenarioError};
 use slotproof_model::check::world::World;
 
 pub use all::{Row, files, replay_all, replay_all_on, table};
-pub use earlier::{departure_with_advice, world_of_58f4022};
+pub use earlier::departure_with_advice;
 use player::Player;
 pub use server::{Servers, Setup};
 pub use trial::{Trial, Trials, is_end_of_walk, scenario_in};

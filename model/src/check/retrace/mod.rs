@@ -9,7 +9,6 @@ mod text;
 
 use std::fmt;
 
-pub use text::named_versions;
 pub use text::{TextError, Told, ToldStep, VERSION, read, version_line};
 
 use super::explore::{Explorable, Path, PathStep};

@@ -18,7 +18,7 @@ pub fn version_line() -> String {
 }
 
 /// Returns the versions that the lines of a text name.
-pub fn named_versions(text: &str) -> impl Iterator<Item = u32> {
+fn named_versions(text: &str) -> impl Iterator<Item = u32> {
     text.lines().filter_map(|line| line.strip_prefix(VERSION_PREFIX)?.trim().parse().ok())
 }
 
