@@ -1,5 +1,7 @@
 //! Tests that the tutorial, the demo and the pictures of the manual show what the tool does.
 
+mod names;
+
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
