@@ -7,7 +7,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 /// The greatest number of entries in a directory and in all directories below it.
-pub const MAX_ENTRIES: usize = 100_000;
+pub(crate) const MAX_ENTRIES: usize = 100_000;
 /// The greatest number of directories within each other.
 pub const MAX_DEPTH: usize = 32;
 

@@ -112,7 +112,7 @@ unsafe impl GlobalAlloc for Counting {
 /// Makes the system's allocator join freed pieces of memory at once. By default it sets small
 /// pieces aside and joins all of them later in one go. After another thread has freed a large
 /// value, this thread would wait for that: 60 ms for a hash of a million fields.
-pub fn join_at_once() {
+pub(crate) fn join_at_once() {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     {
         unsafe extern "C" {
@@ -195,7 +195,7 @@ pub fn balance() -> isize {
 }
 
 /// Notes that another thread has freed this number of bytes, which this thread had allocated.
-pub fn freed_elsewhere(bytes: isize) {
+pub(crate) fn freed_elsewhere(bytes: isize) {
     count(-bytes);
 }
 

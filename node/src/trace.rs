@@ -36,7 +36,7 @@ fn malformed(why: impl std::fmt::Display) -> DecodeError {
 /// The version of the format. It rises when the layout of a record changes, and when a step of the
 /// protocol changes. So a reader knows whether the steps of a trace are those of its own model.
 /// A new switch changes neither, because a trace names its switches.
-pub const VERSION: u32 = 22;
+pub(crate) const VERSION: u32 = 22;
 
 /// The formats of releases, each with the release that writes it. The formats 16 and 17 are read
 /// too, although no release writes them. Format 16 has the layout of format 15.
@@ -54,7 +54,7 @@ const MAX_RECORD: usize = 64 << 20;
 /// The first record: how the run began.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Beginning {
-    /// The format of the file: [`VERSION`] or an earlier one. Records of an earlier format are read
+    /// The format of the file: `VERSION` or an earlier one. Records of an earlier format are read
     /// into the current types. Only the digests of format 3 differ: see
     /// [`NodeState::digest_of_format_3`].
     pub version: u32,

@@ -44,7 +44,7 @@ use std::ops::ControlFlow;
 pub use slotproof_model::recipe::Keep;
 use slotproof_model::{Flags, NodeId, SLOTS, Slot};
 
-pub use self::gather::Gathered;
+pub(crate) use self::gather::Gathered;
 pub(crate) use self::guard::agreement::CHANNEL as BARRIER_CHANNEL;
 pub(crate) use self::guard::{Claim, Kept, has_saved_journals};
 pub(crate) use self::lookout::Lookout;
@@ -96,7 +96,7 @@ pub enum MoveStep {
     NodeAtSource,
     /// SETSLOT NODE at all other masters: the slot is done.
     NodeAtOthers,
-    /// SETSLOT STABLE at a node whose keys were moved to the owner ([`Operator::close`]).
+    /// SETSLOT STABLE at a node whose keys were moved to the owner.
     Closed,
 }
 
@@ -353,7 +353,7 @@ impl Operator {
     ///
     /// # Errors
     /// When this operator does not know the master.
-    pub fn master(&mut self, id: &NodeId) -> io::Result<&mut Peer> {
+    pub(crate) fn master(&mut self, id: &NodeId) -> io::Result<&mut Peer> {
         self.masters
             .get_mut(id)
             .ok_or_else(|| io::Error::other(format!("{id} is not a master that can be reached")))

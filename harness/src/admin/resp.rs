@@ -154,12 +154,12 @@ impl Connection {
     }
 
     /// Returns the address of the other side.
-    pub fn peer(&self) -> io::Result<SocketAddr> {
+    pub(crate) fn peer(&self) -> io::Result<SocketAddr> {
         self.stream.get_ref().connection.socket().peer_addr()
     }
 
     /// Whether the connection has TLS.
-    pub fn has_tls(&self) -> bool {
+    pub(crate) fn has_tls(&self) -> bool {
         self.stream.get_ref().connection.has_tls()
     }
 

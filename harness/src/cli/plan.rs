@@ -9,8 +9,8 @@ use clap::{Args, Subcommand};
 use slotproof::admin::manager::{Reshard, is_doubt};
 use slotproof::admin::operate::{FixOptions, carry_out};
 use slotproof::admin::planner::{
-    Answer, By, Change, Faults, Limits, MoveTerms, Repair, SavedCluster, Server, Strategy, Tool,
-    plan_repair_among, report_replacement, report_slots, report_with,
+    Answer, By, Change, Faults, Limits, MoveTerms, Repair, SavedCluster, Server, Strategy, Tool, plan_repair,
+    report_replacement, report_slots, report_with,
 };
 use slotproof::admin::reshard::Access;
 use slotproof::report::check::limits;
@@ -325,7 +325,7 @@ fn fix(
         carry_out(&mut Terminal::new()?, entry, access, options, limits, true)?;
         return Ok(Exit::Success);
     }
-    let repair = plan_repair_among(entry, others, access, limits);
+    let repair = plan_repair(entry, others, access, limits);
     let is_needed = !repair.as_ref().is_ok_and(Repair::is_healthy);
     let mut last =
         Vec::from_iter(yes.then(|| "Nothing was sent: only cluster fix applies these options.".to_string()));

@@ -8,7 +8,7 @@ use clap::{ArgGroup, Args};
 use slotproof::input::read_text;
 use slotproof::lab::cluster::Program;
 use slotproof::lab::replay::{
-    Row, Servers, Setup, Verdict, departure_with_advice, files, is_end_of_walk, live_on, replay_all_on,
+    Row, Servers, Setup, Verdict, departure_with_advice, files, is_end_of_walk, live, replay_all_on,
     scenario_in, table,
 };
 use slotproof_model::check::explore::Counterexample;
@@ -184,7 +184,7 @@ fn story(args: &Replay, text: &str, told: &Told, world: &World, setups: &[Server
     for (setup, server) in setups.iter().zip(&args.server) {
         out::line(format_args!("\nBetween real nodes ({server}):\n"));
         let mut log = format!("{name} on {server}\n\n");
-        let verdict = live_on(world, told, &found.path, setup, &mut |line| {
+        let verdict = live(world, told, &found.path, setup, &mut |line| {
             out::line(line);
             log += &format!("{line}\n");
         });

@@ -79,7 +79,7 @@ impl Answer {
 }
 
 /// A request: its key, and its words.
-pub type Request = (Vec<u8>, Vec<Vec<u8>>);
+pub(crate) type Request = (Vec<u8>, Vec<Vec<u8>>);
 
 /// Adds requests to the output of a connection, and returns their number.
 type Push<'a> = &'a dyn Fn(&mut Connection) -> usize;
@@ -151,12 +151,12 @@ impl Client {
 
     /// Returns the owner of a key, if the client knows it, as a position in the list of seeds.
     /// Nodes that were not among the seeds follow in the order in which this client heard of them.
-    pub fn owner(&self, key: &[u8]) -> Option<usize> {
+    pub(crate) fn owner(&self, key: &[u8]) -> Option<usize> {
         self.owners[key_slot(key).index()]
     }
 
     /// Returns the node that executed the last request, numbered as by [`Self::owner`].
-    pub fn last_node(&self) -> usize {
+    pub(crate) fn last_node(&self) -> usize {
         self.last
     }
 
@@ -226,7 +226,7 @@ impl Client {
     ///
     /// # Errors
     /// An error reply, or an error of the connection.
-    pub fn call_there<A: AsRef<[u8]>>(&mut self, words: &[A]) -> io::Result<Value> {
+    pub(crate) fn call_there<A: AsRef<[u8]>>(&mut self, words: &[A]) -> io::Result<Value> {
         let node = self.last;
         let connection =
             self.connections.get_mut(&node).ok_or_else(|| io::Error::other("the connection is closed"))?;
@@ -243,7 +243,7 @@ impl Client {
     ///
     /// # Errors
     /// The first error reply, or the first connection that broke.
-    pub fn pipeline(&mut self, requests: &[Request]) -> io::Result<Vec<Value>> {
+    pub(crate) fn pipeline(&mut self, requests: &[Request]) -> io::Result<Vec<Value>> {
         let mut of_node: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
         for (i, (key, _)) in requests.iter().enumerate() {
             of_node.entry(self.owners[key_slot(key).index()].unwrap_or(0)).or_default().push(i);

@@ -400,12 +400,12 @@ impl Node {
     }
 
     /// Returns the processor time that the node has used.
-    pub fn processor_time(&self) -> io::Result<Duration> {
+    pub(crate) fn processor_time(&self) -> io::Result<Duration> {
         processor_time(&self.running()?.to_string())
     }
 
     /// Returns the resident memory of the node.
-    pub fn resident_bytes(&self) -> io::Result<u64> {
+    pub(crate) fn resident_bytes(&self) -> io::Result<u64> {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.running()?))?;
         let field = status.lines().find_map(|l| l.strip_prefix("VmRSS:")?.trim().strip_suffix(" kB"));
         let kilobytes: Option<u64> = field.and_then(|number| number.parse().ok());

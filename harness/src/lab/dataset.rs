@@ -209,7 +209,7 @@ pub struct DataSet(pub usize);
 impl DataSet {
     /// The first entries are one large key of each kind, with a tenth as many elements as there are keys,
     /// and at least 1,000. Half of the others are strings.
-    pub fn entry(self, number: usize) -> Entry {
+    pub(crate) fn entry(self, number: usize) -> Entry {
         if let Some(kind) = Kind::ALL.get(number) {
             let tag = if number.is_multiple_of(2) { CROWDED_TAG.into() } else { number.to_string() };
             return Entry::new(format!("large:{{{tag}}}:{number}"), *kind, (self.0 / 10).max(1000), false);

@@ -107,7 +107,7 @@ impl Gate {
     ///
     /// # Errors
     /// When no port is free.
-    pub fn before(bus: u16) -> io::Result<Self> {
+    pub(crate) fn before(bus: u16) -> io::Result<Self> {
         let shared = Arc::new(Shared::default());
         let of_proxy = Arc::clone(&shared);
         let proxy = Proxy::listen()?.serve(move |near| join(&of_proxy, near, bus));
@@ -125,7 +125,7 @@ impl Gate {
     }
 
     /// Sets the passage for connections that this peer opens.
-    pub fn set_for(&self, peer: NodeId, passage: Passage) {
+    pub(crate) fn set_for(&self, peer: NodeId, passage: Passage) {
         self.shared.change(|state| {
             state.of.insert(peer, passage);
         });
@@ -133,7 +133,7 @@ impl Gate {
 
     /// Removes the passage of this peer, so that its connections are treated like those of other
     /// peers.
-    pub fn unset_for(&self, peer: &NodeId) {
+    pub(crate) fn unset_for(&self, peer: &NodeId) {
         self.shared.change(|state| {
             state.of.remove(peer);
         });

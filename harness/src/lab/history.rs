@@ -8,14 +8,15 @@
 //!
 //! For such keys this check is equivalent to linearizability: a test compares it with the tester of
 //! Stateright. After a failover a key may fall back to an older value, because replication is
-//! asynchronous. [`check_with`] knows what a failover excuses.
+//! asynchronous. `check_with` knows what a failover excuses.
 
 mod failovers;
 
 use std::collections::BTreeMap;
 use std::fmt;
 
-pub use self::failovers::{Excused, Failovers};
+pub use self::failovers::Excused;
+pub(crate) use self::failovers::Failovers;
 
 /// One operation on one key. Refused operations are left out, because they were not executed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -130,7 +131,7 @@ pub fn check(operations: Vec<Operation>) -> Verdict {
 
 /// Checks a history during which replicas may have replaced their masters. If a key is not
 /// linearizable as a whole, each time between failovers is checked separately.
-pub fn check_with(mut operations: Vec<Operation>, failovers: &Failovers) -> Verdict {
+pub(crate) fn check_with(mut operations: Vec<Operation>, failovers: &Failovers) -> Verdict {
     operations.sort_unstable_by_key(|o| (o.key, o.start_ns));
     let mut verdict = Verdict::default();
     for of_key in operations.chunk_by(|a, b| a.key == b.key) {

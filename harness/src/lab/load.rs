@@ -41,7 +41,7 @@ pub struct Plan {
 }
 
 /// Returns the name of a key.
-pub fn key_name(key: u32) -> String {
+pub(crate) fn key_name(key: u32) -> String {
     format!("key:{key}")
 }
 
@@ -106,7 +106,7 @@ impl Load {
     }
 
     /// Returns the start of the history, from which its times are counted.
-    pub fn epoch(&self) -> Instant {
+    pub(crate) fn epoch(&self) -> Instant {
         self.epoch
     }
 

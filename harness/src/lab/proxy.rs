@@ -130,7 +130,11 @@ pub enum Unit {
 
 impl Unit {
     /// Calls `came` with each part until the connection ends, or until `came` returns an error.
-    pub fn each(self, mut from: impl Read, mut came: impl FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> {
+    pub(crate) fn each(
+        self,
+        mut from: impl Read,
+        mut came: impl FnMut(&[u8]) -> io::Result<()>,
+    ) -> io::Result<()> {
         let (mut bytes, mut piece) = (Vec::new(), vec![0; 64 << 10]);
         loop {
             let len = from.read(&mut piece)?;
@@ -218,7 +222,7 @@ impl Pair {
     }
 
     /// Closes both connections.
-    pub fn cut(&self) {
+    pub(crate) fn cut(&self) {
         cut(&self.near);
         cut(&self.far);
     }

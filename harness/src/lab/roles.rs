@@ -26,14 +26,14 @@ struct Sighting {
 
 /// Asks all nodes for their roles again and again, until it is finished or dropped.
 #[derive(Debug)]
-pub struct RoleWatch {
+pub(crate) struct RoleWatch {
     stop: Arc<AtomicBool>,
     threads: Vec<JoinHandle<Vec<Sighting>>>,
 }
 
 impl RoleWatch {
     /// Starts to watch the nodes at these addresses (`host:port`). Times are counted from `epoch`.
-    pub fn start(nodes: &[String], epoch: Instant) -> Self {
+    pub(crate) fn start(nodes: &[String], epoch: Instant) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         let watch = |address: &String| {
             let (address, stop) = (address.clone(), Arc::clone(&stop));
@@ -48,7 +48,7 @@ impl RoleWatch {
     ///
     /// # Errors
     /// When a thread panicked.
-    pub fn finish(mut self) -> io::Result<Failovers> {
+    pub(crate) fn finish(mut self) -> io::Result<Failovers> {
         self.stop.store(true, Ordering::Relaxed);
         let mut failovers = Failovers::default();
         for (node, thread) in (0..).zip(self.threads.drain(..)) {

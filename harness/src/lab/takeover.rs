@@ -24,7 +24,7 @@ pub struct Takeover {
 ///
 /// # Errors
 /// When the node or all others have no slots, or no replica takes over.
-pub fn kill_master(cluster: &mut Cluster, victim: usize) -> io::Result<Takeover> {
+pub(crate) fn kill_master(cluster: &mut Cluster, victim: usize) -> io::Result<Takeover> {
     kill_master_when(cluster, victim, |_| Ok(()))
 }
 

@@ -19,7 +19,7 @@ use crate::observe::Log;
 const FOR_FILES: u64 = 32;
 
 /// How many strangers may be connected to the cluster bus at once, if there are enough descriptors.
-pub const MAX_STRANGERS: usize = 1024;
+pub(crate) const MAX_STRANGERS: usize = 1024;
 
 /// How many strangers may be connected in any case.
 const MIN_STRANGERS: u64 = 32;
@@ -115,14 +115,14 @@ fn open_files_limit() -> u64 {
 
 /// Logs connections that could not be accepted: once, until one is accepted again.
 #[derive(Debug, Default)]
-pub struct AcceptErrors {
+pub(crate) struct AcceptErrors {
     logged: bool,
 }
 
 impl AcceptErrors {
     /// Handles that a connection could not be accepted, most likely because there are no
     /// descriptors left. Waits a moment, so that other connections can end.
-    pub async fn failed(&mut self, log: &Log, what: &str, error: &io::Error) {
+    pub(crate) async fn failed(&mut self, log: &Log, what: &str, error: &io::Error) {
         if !std::mem::replace(&mut self.logged, true) {
             log.warning(&format!("{what}: {error}"));
         }
@@ -130,7 +130,7 @@ impl AcceptErrors {
     }
 
     /// Notes that a connection was accepted.
-    pub fn accepted(&mut self) {
+    pub(crate) fn accepted(&mut self) {
         self.logged = false;
     }
 }

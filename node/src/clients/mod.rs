@@ -13,5 +13,7 @@ mod turn;
 
 pub(crate) use accept::{listen, listen_unix};
 pub(crate) use busy::attend;
-pub use descriptors::{AcceptErrors, MAX_STRANGERS};
+pub(crate) use descriptors::AcceptErrors;
+#[cfg(test)]
+pub(crate) use descriptors::MAX_STRANGERS;
 pub(crate) use rounds::start_rounds;

@@ -99,9 +99,6 @@ fn set(call: &mut Call<'_>) {
         changed.push(directive.name);
     }
     let has_new_password = new.bytes(key::REQUIREPASS) != old.bytes(key::REQUIREPASS);
-    if has_new_password {
-        new.user = None;
-    }
     call.control.config = new;
     let old_tls = call.control.tls.clone();
     let old_dir = changed.contains(&key::DIR.name).then(std::env::current_dir);

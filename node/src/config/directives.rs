@@ -308,9 +308,11 @@ directives! {
 
 /// Directives that CONFIG GET shows only if their full name is given: those for tests of Redis, and
 /// those that Redis does not have.
-pub const HIDDEN: [&str; 8] = [
+pub(super) const HIDDEN: &[&str] = &[
+    key::CLUSTER_LINEARIZABLE.name,
     key::CLUSTER_RULES.name,
     key::CLUSTER_START_ASKS_PEERS.name,
+    key::IO_URING.name,
     key::KEY_LOAD_DELAY.name,
     key::LOADING_PROCESS_EVENTS_INTERVAL_BYTES.name,
     key::RDB_KEY_SAVE_DELAY.name,
@@ -318,12 +320,6 @@ pub const HIDDEN: [&str; 8] = [
     key::USE_EXIT_ON_PANIC.name,
     key::WATCHDOG_PERIOD.name,
 ];
-
-/// Whether CONFIG GET needs the full name of a directive. [`HIDDEN`] cannot grow, because its length is
-/// part of its public type.
-pub(super) fn is_hidden(name: &str) -> bool {
-    HIDDEN.contains(&name) || key::IO_URING.is(name) || key::CLUSTER_LINEARIZABLE.is(name)
-}
 
 /// Finds a directive by any of its names, in upper or lower case.
 pub fn find(name: &[u8]) -> Option<&'static Directive> {

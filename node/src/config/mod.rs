@@ -15,12 +15,11 @@ use crate::data::{Notices, glob_match};
 use crate::resp::{parse_f64, parse_i64};
 
 pub(crate) use directives::is_secret;
-pub use directives::{DIRECTIVES, Directive, HIDDEN, Key, Kind, find, key};
+pub use directives::{DIRECTIVES, Directive, Key, Kind, find, key};
 pub(crate) use file::secrets_in_options;
 pub use file::{Invocation, Rename, StartError, parse_invocation};
 pub use later::{LATER_DIRECTIVES, LATER_NAMES};
-pub use rewrite::rewrite;
-pub use user::DefaultUser;
+pub(crate) use rewrite::rewrite;
 
 /// The value of every directive.
 #[derive(Clone, Debug, Default)]
@@ -29,9 +28,6 @@ pub struct Config {
     values: BTreeMap<&'static str, Vec<u8>>,
     /// The absolute path of the configuration file, if there is one.
     pub file: Option<std::path::PathBuf>,
-    /// The `user` line of the user `default`. Its passwords replace `requirepass`, wherever that
-    /// stands, until CONFIG SET changes `requirepass`.
-    pub user: Option<DefaultUser>,
     users: user::UserLines,
 }
 
@@ -49,22 +45,22 @@ impl std::error::Error for BadValue {}
 
 impl Config {
     /// The value of a directive as CONFIG GET shows it.
-    pub fn bytes<T: ?Sized>(&self, key: Key<T>) -> &[u8] {
+    pub(crate) fn bytes<T: ?Sized>(&self, key: Key<T>) -> &[u8] {
         self.values.get(key.name).map_or(key.default.as_bytes(), Vec::as_slice)
     }
 
     /// The value of a directive as text.
-    pub fn text(&self, key: Key<[u8]>) -> Cow<'_, str> {
+    pub(crate) fn text(&self, key: Key<[u8]>) -> Cow<'_, str> {
         String::from_utf8_lossy(self.bytes(key))
     }
 
     /// The value of a numeric directive (in bytes, for memory).
-    pub fn int(&self, key: Key<i64>) -> i64 {
+    pub(crate) fn int(&self, key: Key<i64>) -> i64 {
         parse_i64(self.bytes(key)).unwrap_or(0)
     }
 
     /// Whether a directive says yes.
-    pub fn yes(&self, key: Key<bool>) -> bool {
+    pub(crate) fn yes(&self, key: Key<bool>) -> bool {
         self.bytes(key) == b"yes"
     }
 
@@ -113,13 +109,13 @@ impl Config {
     }
 
     /// The directives whose names match a pattern, with their values, each name once.
-    pub fn matching(&self, patterns: &[&[u8]]) -> Vec<(&'static str, Cow<'_, [u8]>)> {
+    pub(crate) fn matching(&self, patterns: &[&[u8]]) -> Vec<(&'static str, Cow<'_, [u8]>)> {
         let mut found: Vec<_> = DIRECTIVES
             .iter()
             .flat_map(|d| [(d.name, d), (d.alias, d)])
             .filter(|(name, _)| !name.is_empty())
             .filter(|(name, _)| {
-                !directives::is_hidden(name)
+                !directives::HIDDEN.contains(name)
                     || patterns.iter().any(|p| p.eq_ignore_ascii_case(name.as_bytes()))
             })
             .filter(|(name, _)| patterns.iter().any(|p| glob_match(&p.to_ascii_lowercase(), name.as_bytes())))
@@ -137,23 +133,6 @@ impl Config {
         match key::NOTIFY_KEYSPACE_EVENTS.is(directive.name) {
             true => Notices::parse(value).unwrap_or_default().letters().into(),
             false => value.into(),
-        }
-    }
-
-    /// Whether the configuration gives the user `default` a password. This does not look at the
-    /// `aclfile`, nor at what ACL SETUSER has changed.
-    pub fn has_password(&self) -> bool {
-        match &self.user {
-            Some(user) => user.has_password(),
-            None => !self.bytes(key::REQUIREPASS).is_empty(),
-        }
-    }
-
-    /// Whether the configuration gives the user `default` this password.
-    pub fn is_password(&self, given: &[u8]) -> bool {
-        match &self.user {
-            Some(user) => user.is_password(given),
-            None => crate::acl::equal(self.bytes(key::REQUIREPASS), given),
         }
     }
 }

@@ -4,24 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use super::{Config, key};
-use crate::acl::{Context, DEFAULT, Passwords, User, Users, file};
+use crate::acl::{Context, DEFAULT, User, Users, file};
 use crate::resp::split_quoted;
-
-/// The passwords of the user `default`, as its `user` line gives them.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DefaultUser(Passwords);
-
-impl DefaultUser {
-    /// Whether clients have to log in.
-    pub(super) fn has_password(&self) -> bool {
-        !self.0.accepts_any
-    }
-
-    /// Returns whether this is a password of the user.
-    pub(super) fn is_password(&self, given: &[u8]) -> bool {
-        self.0.contain(given)
-    }
-}
 
 /// The users that the configuration defines.
 #[derive(Clone, Debug, Default)]
@@ -43,13 +27,8 @@ impl Config {
         {
             return Err(wrong_user(name, "Duplicate user found. A user can be defined only once"));
         }
-        let mut parsed = Users::new();
-        file::define(&mut parsed, name, rules, Context { catalog: None, all_channels: false })
-            .map_err(|why| wrong_user(name, &why))?;
-        if let Some(user) = parsed.get(DEFAULT) {
-            self.user = Some(DefaultUser(user.passwords.clone()));
-        }
-        Ok(())
+        file::define(&mut Users::new(), name, rules, Context { catalog: None, all_channels: false })
+            .map_err(|why| wrong_user(name, &why))
     }
 
     /// Returns the users of the `user` lines.

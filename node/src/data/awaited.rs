@@ -50,7 +50,7 @@ impl Awaited {
 
 impl Keyspace {
     /// Notes that one more client waits for a key.
-    pub fn add_waiting(&mut self, key: &[u8]) {
+    pub(crate) fn add_waiting(&mut self, key: &[u8]) {
         match self.awaited.keys.get_mut(key) {
             Some(wait) => wait.clients += 1,
             None => drop(self.awaited.keys.insert(key.into(), Wait { clients: 1, listed: false })),
@@ -58,7 +58,7 @@ impl Keyspace {
     }
 
     /// Notes that one client less waits for a key.
-    pub fn end_waiting(&mut self, key: &[u8]) {
+    pub(crate) fn end_waiting(&mut self, key: &[u8]) {
         if let Some(wait) = self.awaited.keys.get_mut(key) {
             wait.clients -= 1;
             if wait.clients == 0 {
@@ -68,7 +68,7 @@ impl Keyspace {
     }
 
     /// Notes that a stream has got something for clients that wait for its key.
-    pub fn note_ready(&mut self, key: &[u8]) {
+    pub(crate) fn note_ready(&mut self, key: &[u8]) {
         self.awaited.note_ready(key);
     }
 
@@ -92,13 +92,13 @@ impl Keyspace {
     }
 
     /// Returns whether [`Keyspace::take_ready`] has any key to return.
-    pub fn has_ready(&self) -> bool {
+    pub(crate) fn has_ready(&self) -> bool {
         !self.awaited.ready.is_empty()
     }
 
     /// Returns the awaited keys that were noted since the last call, in order: they were created, or
     /// they are or were streams. They may be deleted again by now.
-    pub fn take_ready(&mut self) -> Vec<Box<[u8]>> {
+    pub(crate) fn take_ready(&mut self) -> Vec<Box<[u8]>> {
         let ready = std::mem::take(&mut self.awaited.ready);
         for key in &ready {
             if let Some(wait) = self.awaited.keys.get_mut(key) {

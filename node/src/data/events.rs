@@ -6,7 +6,7 @@ use super::Keyspace;
 /// The kinds of events, each with its letter in `notify-keyspace-events`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u16)]
-pub enum EventKind {
+pub(crate) enum EventKind {
     /// Events of any type: DEL, EXPIRE, RENAME and the like (`g`).
     Generic = 1,
     /// Events of strings (`$`).
@@ -56,7 +56,7 @@ const ALL: u16 = 0x3ff;
 
 /// Which events are published, and where: the value of `notify-keyspace-events`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Notices {
+pub(crate) struct Notices {
     kinds: u16,
     /// Events are published on the channel of the key (`K`).
     pub by_key: bool,
@@ -66,7 +66,7 @@ pub struct Notices {
 
 impl Notices {
     /// Parses the letters. Returns `None` if one is unknown.
-    pub fn parse(letters: &[u8]) -> Option<Self> {
+    pub(crate) fn parse(letters: &[u8]) -> Option<Self> {
         let mut notices = Self::default();
         for &letter in letters {
             match letter {
@@ -80,7 +80,7 @@ impl Notices {
     }
 
     /// Returns the letters as CONFIG GET shows them.
-    pub fn letters(self) -> Vec<u8> {
+    pub(crate) fn letters(self) -> Vec<u8> {
         let all = self.kinds & ALL == ALL;
         let has = |kind: EventKind| self.kinds & kind as u16 != 0;
         let mut letters = Vec::new();
@@ -122,22 +122,22 @@ impl Events {
 
 impl Keyspace {
     /// Sets which events are noted.
-    pub fn set_notices(&mut self, notices: Notices) {
+    pub(crate) fn set_notices(&mut self, notices: Notices) {
         self.events.wanted = notices.published();
     }
 
     /// Returns whether events of a kind are noted.
-    pub fn notes(&self, kind: EventKind) -> bool {
+    pub(crate) fn notes(&self, kind: EventKind) -> bool {
         self.events.wanted & kind as u16 != 0
     }
 
     /// Notes an event, if events of its kind are wanted.
-    pub fn note(&mut self, kind: EventKind, name: &'static str, key: &[u8]) {
+    pub(crate) fn note(&mut self, kind: EventKind, name: &'static str, key: &[u8]) {
         self.events.note(kind, name, key);
     }
 
     /// Returns the events that were noted since the last call, in order.
-    pub fn take_events(&mut self) -> Vec<Event> {
+    pub(crate) fn take_events(&mut self) -> Vec<Event> {
         std::mem::take(&mut self.events.noted)
     }
 }

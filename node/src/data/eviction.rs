@@ -8,7 +8,7 @@ use super::{Keyspace, random_below};
 
 /// The rule that chooses among the drawn keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Pick {
+pub(crate) enum Pick {
     /// The key that was unused for the longest time, or that was used least often.
     Unused,
     /// The key that expires first.
@@ -19,7 +19,7 @@ pub enum Pick {
 
 /// The rules for choosing keys to evict.
 #[derive(Clone, Copy, Debug)]
-pub struct Draw {
+pub(crate) struct Draw {
     /// The rule that chooses among the drawn keys.
     pub pick: Pick,
     /// Whether only keys with an expiry are drawn.
@@ -31,7 +31,7 @@ pub struct Draw {
 /// Drawn keys that are not evicted yet. They compete with the keys of later draws, so that a few
 /// draws find nearly the best of all keys.
 #[derive(Debug, Default)]
-pub struct Candidates {
+pub(crate) struct Candidates {
     /// The candidates, the best one last.
     keys: Vec<Candidate>,
 }
@@ -54,7 +54,7 @@ const AT_ONCE: usize = 8;
 impl Candidates {
     /// Returns the next key to evict, and the number of its database. Returns `None` if no key may
     /// be evicted.
-    pub fn next(&mut self, dbs: &[Keyspace], draw: Draw, now: i64) -> Option<(usize, Box<[u8]>)> {
+    pub(crate) fn next(&mut self, dbs: &[Keyspace], draw: Draw, now: i64) -> Option<(usize, Box<[u8]>)> {
         if draw.pick == Pick::Random {
             self.keys.clear();
         }

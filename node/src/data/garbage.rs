@@ -24,7 +24,7 @@ const LARGE: usize = 64;
 
 /// Which values the thread frees when a server, and not a client, deletes them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Lazy {
+pub(crate) struct Lazy {
     /// Expired values (`lazyfree-lazy-expire`).
     pub expired: bool,
     /// Values that a command overwrites or deletes as a side effect (`lazyfree-lazy-server-del`).
@@ -64,24 +64,24 @@ struct Done {
 
 impl Garbage {
     /// Returns the number of objects that wait to be freed. The bytes of all other objects are
-    /// reported by then, so that a later call of [`Garbage::take_freed`] includes them.
+    /// reported by then, so that a later call of `Garbage::take_freed` includes them.
     pub fn pending(&self) -> usize {
         self.done.pending.load(Acquire)
     }
 
     /// Returns the number of objects that the thread has freed.
-    pub fn freed(&self) -> usize {
+    pub(crate) fn freed(&self) -> usize {
         self.done.freed.load(Relaxed)
     }
 
     /// Resets the number of freed objects to 0.
-    pub fn reset_stats(&self) {
+    pub(crate) fn reset_stats(&self) {
         self.done.freed.store(0, Relaxed);
     }
 
     /// Subtracts the memory that the thread has freed since the last call from the memory of the
     /// calling thread. The thread that allocated the memory must call this.
-    pub fn take_freed(&self) {
+    pub(crate) fn take_freed(&self) {
         // Usually nothing was freed, and a load is cheaper than a swap. Bytes that are freed in
         // between are taken by the next call.
         if self.done.bytes.load(Relaxed) != 0 {
@@ -91,7 +91,7 @@ impl Garbage {
 
     /// Notes that a thread uses `more` additional bytes, or fewer if negative. The thread shares
     /// memory with the one that calls [`Garbage::take_freed`].
-    pub fn report(&self, more: isize) {
+    pub(crate) fn report(&self, more: isize) {
         self.done.report(more);
     }
 
@@ -108,7 +108,7 @@ impl Garbage {
 
     /// Frees a value. With `lazy` the thread frees it, if it is large. If snapshots have not handed
     /// over all of it, it is freed after that.
-    pub fn throw(self: &Arc<Self>, value: Value, lazy: bool) {
+    pub(crate) fn throw(self: &Arc<Self>, value: Value, lazy: bool) {
         let Some(value) = leave_to_snapshots(value, self) else { return };
         if lazy && value.pieces() > LARGE {
             self.hand_over(Trash::Value(value), 1, None);

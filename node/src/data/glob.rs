@@ -7,7 +7,7 @@ use slotproof_model::{Slot, hash_tag, key_slot};
 ///
 /// It never recurses. After a mismatch it only returns to the last `*`. So the number of steps is
 /// at most the product of both lengths.
-pub fn glob_match(pattern: &[u8], text: &[u8]) -> bool {
+pub(crate) fn glob_match(pattern: &[u8], text: &[u8]) -> bool {
     let (mut p, mut t) = (0, 0);
     let mut star: Option<(usize, usize)> = None;
     loop {

@@ -39,14 +39,14 @@ impl KeyPlace {
 
 /// The slot and the hash of a key, by which the data set finds it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct HashedKey {
+pub(crate) struct HashedKey {
     pub(super) slot: usize,
     pub(super) hash: u64,
 }
 
 impl HashedKey {
     /// Hashes a key.
-    pub fn new(key: &[u8]) -> Self {
+    pub(crate) fn new(key: &[u8]) -> Self {
         Self::with(&HASHER, key)
     }
 

@@ -9,8 +9,8 @@
 //! | function | records a use | an expired key |
 //! |---|---|---|
 //! | [`Keyspace::use_or_expire`] | yes | is deleted |
-//! | [`Keyspace::get_or_expire`] | no | is deleted |
-//! | [`Keyspace::get_unexpired`] | no | counts as missing |
+//! | `Keyspace::get_or_expire` | no | is deleted |
+//! | `Keyspace::get_unexpired` | no | counts as missing |
 //! | [`Keyspace::get_even_expired`] | no | is returned |
 
 mod awaited;
@@ -43,29 +43,32 @@ use slotproof_model::{SLOTS, Slot, SlotSet, key_slot};
 pub(crate) use bulk::NewKey;
 pub use containers::element::Element;
 pub(crate) use defrag::DefragCursor;
-pub use events::{EventKind, Notices};
-pub use eviction::{Candidates, Draw, Pick};
+pub(crate) use events::{EventKind, Notices};
+pub(crate) use eviction::{Candidates, Draw, Pick};
 pub(crate) use expiry::{has_expired, key_has_expired};
-pub use garbage::{Garbage, Lazy};
-pub use glob::glob_match;
+pub use garbage::Garbage;
+pub(crate) use garbage::Lazy;
+pub(crate) use glob::glob_match;
 pub(crate) use glob::pattern_slot;
-pub use hashed_key::HashedKey;
+pub(crate) use hashed_key::HashedKey;
 pub(crate) use hashed_key::{KeysAhead, KnownKey, slot_of};
-pub use random::{next_random, random, random_below};
+pub(crate) use random::{next_random, random, random_below};
 pub(crate) use set_aside::SetAside;
-pub use snapshot::large::{Outline, ValuePart};
-pub use snapshot::{Progress, SnapshotSink};
+pub(crate) use snapshot::large::{Outline, ValuePart};
+pub(crate) use snapshot::{Progress, SnapshotSink};
 pub(crate) use stale::Cause;
 pub use types::hash::Hash;
 pub use types::list::{End, List};
 pub use types::set::Set;
+pub(crate) use types::stream::StreamBuilder;
 pub use types::stream::{
-    Consumer, Entries, Group, Keep, Pending, Stream, StreamBuilder, StreamEntry, StreamId, StreamPart,
-    StreamParts, unpack,
+    Consumer, Entries, Group, Keep, Pending, Stream, StreamEntry, StreamId, StreamPart, StreamParts, unpack,
 };
-pub use types::value::{EncodingLimits, Str, StrRef, Typed, Value, ValueRef, WrongType, typed};
+pub use types::value::{EncodingLimits, Str, StrRef, Typed, Value, ValueRef};
+pub(crate) use types::value::{WrongType, typed};
 pub use types::zset::Zset;
-pub use usage::{Usage, UseNote};
+pub(crate) use usage::Usage;
+pub use usage::UseNote;
 
 use crate::memory;
 use crate::resp::{OwnedArgs, parse_i64};
@@ -174,7 +177,7 @@ impl Default for Keyspace {
 
 impl Keyspace {
     /// Returns an empty keyspace.
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self {
             slots: Vec::new(),
             open: None,
@@ -217,12 +220,12 @@ impl Keyspace {
     }
 
     /// Returns the number of keys that have an expiry.
-    pub fn expires(&self) -> usize {
+    pub(crate) fn expires(&self) -> usize {
         self.volatile.total()
     }
 
     /// Returns the average remaining time of the keys with an expiry, in milliseconds.
-    pub fn mean_ttl(&self, now: i64) -> i64 {
+    pub(crate) fn mean_ttl(&self, now: i64) -> i64 {
         let times: i128 = self.volatile.occupied().map(|slot| self.slots[slot.index()].times()).sum();
         let count = self.expires() as i128;
         let mean = times.checked_div(count).map_or(0, |mean| mean - i128::from(now));
@@ -235,33 +238,34 @@ impl Keyspace {
     }
 
     /// Resets the number of expired keys and fields to 0.
-    pub fn reset_stats(&mut self) {
+    pub(crate) fn reset_stats(&mut self) {
         (self.expired, self.expired_fields) = (0, 0);
     }
 
     /// Returns the number of keys in a slot.
-    pub fn slot_len(&self, slot: Slot) -> usize {
+    pub(crate) fn slot_len(&self, slot: Slot) -> usize {
         self.slots.get(slot.index()).map_or(0, SlotMap::len)
     }
 
     /// Returns the slots that hold keys.
-    pub fn occupied(&self) -> &SlotSet {
+    #[cfg(test)]
+    pub(crate) fn occupied(&self) -> &SlotSet {
         &self.occupied
     }
 
     /// Returns the keys of a slot, the newest first (cluster.c `getKeysInSlot`).
-    pub fn keys_in_slot(&self, slot: Slot) -> impl Iterator<Item = &[u8]> {
+    pub(crate) fn keys_in_slot(&self, slot: Slot) -> impl Iterator<Item = &[u8]> {
         self.slots.get(slot.index()).into_iter().flat_map(|map| map.newest_first().map(Record::key))
     }
 
     /// Returns whether a key exists. Like [`Keyspace::get_unexpired`], it changes nothing.
-    pub fn exists(&self, key: &[u8], now: i64) -> bool {
+    pub(crate) fn exists(&self, key: &[u8], now: i64) -> bool {
         self.get_unexpired(key, now).is_some()
     }
 
     /// Returns the value of a key without recording a use. An expired key counts as missing, but is
     /// not deleted.
-    pub fn get_unexpired(&self, key: &[u8], now: i64) -> Option<ValueRef<'_>> {
+    pub(crate) fn get_unexpired(&self, key: &[u8], now: i64) -> Option<ValueRef<'_>> {
         self.record(key).filter(|r| !self.is_expired(r, now)).map(Record::value)
     }
 
@@ -271,18 +275,18 @@ impl Keyspace {
     }
 
     /// What happens to expired keys.
-    pub fn overdue(&self) -> Overdue {
+    pub(crate) fn overdue(&self) -> Overdue {
         self.overdue
     }
 
     /// Returns whether a key that gets this expiry is deleted at once.
-    pub fn expires_at_once(&self, when: i64, now: i64) -> bool {
+    pub(crate) fn expires_at_once(&self, when: i64, now: i64) -> bool {
         when <= now && self.overdue == Overdue::Dropped
     }
 
     /// Returns the memory that a key takes with its value, in bytes. That includes its share of the
     /// tables of its slot.
-    pub fn size(&self, key: &[u8], now: i64) -> Option<usize> {
+    pub(crate) fn size(&self, key: &[u8], now: i64) -> Option<usize> {
         let record = self.record(key).filter(|r| !self.is_expired(r, now))?;
         let slot = key_slot(key);
         Some(
@@ -305,14 +309,14 @@ impl Keyspace {
     }
 
     /// Like [`Keyspace::use_or_expire`], but does not record a use.
-    pub fn get_or_expire(&mut self, key: &[u8], now: i64) -> Option<ValueRef<'_>> {
+    pub(crate) fn get_or_expire(&mut self, key: &[u8], now: i64) -> Option<ValueRef<'_>> {
         let (slot, _, at) = self.find_or_expire(key, now)?;
         self.slots[slot.index()].record(at).map(Record::value)
     }
 
     /// Like [`Keyspace::use_or_expire`], but the caller may change the value. Notifies the clients
     /// that watch the key.
-    pub fn get_mut(&mut self, key: &[u8], now: i64) -> Option<&mut Value> {
+    pub(crate) fn get_mut(&mut self, key: &[u8], now: i64) -> Option<&mut Value> {
         let (slot, at) = self.find_and_use(key, now)?;
         self.preserve_value(slot, Some(at));
         self.changed(key);
@@ -321,7 +325,7 @@ impl Keyspace {
 
     /// Like [`Keyspace::get_mut`], but does not notify watchers: call [`Keyspace::changed`] after
     /// changing the value.
-    pub fn get_mut_silently(&mut self, key: &[u8], now: i64) -> Option<&mut Value> {
+    pub(crate) fn get_mut_silently(&mut self, key: &[u8], now: i64) -> Option<&mut Value> {
         let (slot, at) = self.find_and_use(key, now)?;
         self.preserve_value(slot, Some(at));
         self.open(slot, at).map(Record::value_mut)
@@ -374,12 +378,7 @@ impl Keyspace {
     /// Reads the records of keys that are about to be used, so that they are in the processor's
     /// cache. The processor waits for the memory of all of them at once, while commands would wait
     /// for one after the other. Returns the number of keys, at most 64.
-    pub fn prefetch<'k>(&self, keys: impl Iterator<Item = &'k [u8]>) -> usize {
-        self.prefetch_hashed(keys.map(|key| HashedKey::with(&self.hasher, key)))
-    }
-
-    /// Like [`Keyspace::prefetch`], for keys that are hashed already.
-    pub fn prefetch_hashed(&self, keys: impl Iterator<Item = HashedKey>) -> usize {
+    pub(crate) fn prefetch_hashed(&self, keys: impl Iterator<Item = HashedKey>) -> usize {
         const AT_ONCE: usize = KeysAhead::MOST;
         let mut places = [HashedKey::default(); AT_ONCE];
         let mut count = 0;
@@ -407,24 +406,25 @@ impl Keyspace {
     }
 
     /// Notes that a key has changed. Transactions of clients that watch the key will fail.
-    pub fn changed(&mut self, key: &[u8]) {
+    pub(crate) fn changed(&mut self, key: &[u8]) {
         self.changes += 1;
         self.watched.changed(key);
         self.note_stale(key, Cause::Command);
     }
 
     /// Counts a change that clients which watch the key do not notice.
-    pub fn count_change(&mut self) {
+    pub(crate) fn count_change(&mut self) {
         self.changes += 1;
     }
 
     /// Like [`Keyspace::use_or_expire`], for a value that should be of type `T`.
-    pub fn typed<T: Typed>(&mut self, key: &[u8], now: i64) -> Result<Option<&T>, WrongType> {
+    pub(crate) fn typed<T: Typed>(&mut self, key: &[u8], now: i64) -> Result<Option<&T>, WrongType> {
         typed(self.use_or_expire(key, now))
     }
 
     /// Like [`Keyspace::get_mut`], for a value that should be of type `T`.
-    pub fn typed_mut<T: Typed>(&mut self, key: &[u8], now: i64) -> Result<Option<&mut T>, WrongType> {
+    #[cfg(test)]
+    pub(crate) fn typed_mut<T: Typed>(&mut self, key: &[u8], now: i64) -> Result<Option<&mut T>, WrongType> {
         self.get_mut(key, now).map(|value| T::of_mut(value).ok_or(WrongType)).transpose()
     }
 
@@ -451,14 +451,14 @@ impl Keyspace {
     }
 
     /// Returns when a key expires: `None` if it is missing, `Some(None)` if it never expires.
-    pub fn expiry(&mut self, key: &[u8], now: i64) -> Option<Option<i64>> {
+    pub(crate) fn expiry(&mut self, key: &[u8], now: i64) -> Option<Option<i64>> {
         let (slot, _, at) = self.find_or_expire(key, now)?;
         self.slots[slot.index()].record(at).map(Record::expires)
     }
 
     /// Changes or removes the expiry of an existing key. A time in the past does not delete the
     /// key: the caller does that with [`Keyspace::delete_due`].
-    pub fn set_expiry(&mut self, key: &[u8], expiry: Option<i64>, now: i64) {
+    pub(crate) fn set_expiry(&mut self, key: &[u8], expiry: Option<i64>, now: i64) {
         let (slot, hash) = self.locate(key);
         if expiry.is_some() {
             self.expire_for_another(slot, now);
@@ -478,7 +478,7 @@ impl Keyspace {
     }
 
     /// Stores a string under a new or an existing key. A decimal number is stored as an integer.
-    pub fn set_string(&mut self, key: &[u8], bytes: &[u8], expiry: Expiry, now: i64) {
+    pub(crate) fn set_string(&mut self, key: &[u8], bytes: &[u8], expiry: Expiry, now: i64) {
         self.put(key, parse_i64(bytes).map_or(Content::Bytes(bytes), Content::Int), expiry, now);
     }
 
@@ -547,7 +547,7 @@ impl Keyspace {
 
     /// Removes a key and returns its value. Returns `None` if the key was missing or had expired. A
     /// collection that a snapshot is handing over is copied.
-    pub fn remove(&mut self, key: &[u8], now: i64) -> Option<Value> {
+    pub(crate) fn remove(&mut self, key: &[u8], now: i64) -> Option<Value> {
         let mut value = self.take(key, now)?.into_value();
         if value.rests().is_some_and(|rests| !rests.is_empty()) {
             let copy = value.clone();
@@ -559,7 +559,7 @@ impl Keyspace {
 
     /// Gives the value of a key to another key, whose old value is deleted. Returns whether the key
     /// existed.
-    pub fn rename(&mut self, from: &[u8], to: &[u8], expiry: Expiry, now: i64) -> bool {
+    pub(crate) fn rename(&mut self, from: &[u8], to: &[u8], expiry: Expiry, now: i64) -> bool {
         let Some(mut value) = self.take(from, now).map(Record::into_value) else { return false };
         if let Some(rests) = value.rests() {
             rests.each(|rest| rest.key = to.into());
@@ -588,30 +588,30 @@ impl Keyspace {
     }
 
     /// Deletes a key that was just given an expiry in the past.
-    pub fn delete_due(&mut self, key: &[u8], now: i64) -> bool {
+    pub(crate) fn delete_due(&mut self, key: &[u8], now: i64) -> bool {
         self.delete(key, now, self.lazy.expired)
     }
 
     /// Deletes a key as a side effect of a command, for example the target of RENAME.
-    pub fn delete_replaced(&mut self, key: &[u8], now: i64) -> bool {
+    pub(crate) fn delete_replaced(&mut self, key: &[u8], now: i64) -> bool {
         self.delete(key, now, self.lazy.replaced)
     }
 
     /// Sets the thread that frees large values, and which values it gets.
-    pub fn set_disposal(&mut self, garbage: Arc<Garbage>, lazy: Lazy) {
+    pub(crate) fn set_disposal(&mut self, garbage: Arc<Garbage>, lazy: Lazy) {
         self.garbage = garbage;
         self.lazy = lazy;
     }
 
     /// Turns on or off the record of keys that are deleted without a command that names them:
     /// expired keys, and the keys of a deleted slot.
-    pub fn record_dropped(&mut self, on: bool) {
+    pub(crate) fn record_dropped(&mut self, on: bool) {
         self.dropped = on.then(Vec::new);
         self.dropped_fields.clear();
     }
 
     /// Returns the keys recorded by [`Keyspace::record_dropped`] since the last call, in order.
-    pub fn take_dropped(&mut self) -> Vec<Box<[u8]>> {
+    pub(crate) fn take_dropped(&mut self) -> Vec<Box<[u8]>> {
         self.dropped.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
@@ -648,7 +648,7 @@ impl Keyspace {
     }
 
     /// Does what [`Self::drop_slot`] does, but [`Self::take_dropped`] does not return these keys.
-    pub fn drop_slot_silently(&mut self, slot: Slot) -> usize {
+    pub(crate) fn drop_slot_silently(&mut self, slot: Slot) -> usize {
         let earlier = self.dropped.take();
         let count = self.drop_slot(slot);
         self.dropped = earlier;

@@ -155,7 +155,7 @@ mod tests {
         assert_eq!((keys.len(), keys.visible_len(), keys.expires()), (2, 0, 0));
         assert_eq!(keys.expire_cycle(9, 9), 0);
         assert_eq!((keys.iter().count(), keys.some_key(0)), (0, None));
-        assert_eq!(keys.scan(0, 10, |_, _, _| panic!("no key is visible")), 0);
+        assert_eq!(keys.scan_in(None, 0, 10, |_, _, _| panic!("no key is visible")), 0);
         keys.set_hidden(None);
         assert_eq!((keys.len(), keys.visible_len(), keys.expires()), (2, 2, 1));
         assert_eq!(keys.expire_cycle(9, 9), 1);

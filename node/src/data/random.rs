@@ -10,12 +10,12 @@ thread_local! {
 }
 
 /// Returns 64 random bits.
-pub fn random() -> u64 {
+pub(crate) fn random() -> u64 {
     STATE.with(next_random)
 }
 
 /// Returns the next 64 bits of a sequence that only depends on its start (splitmix64).
-pub fn next_random(state: &Cell<u64>) -> u64 {
+pub(crate) fn next_random(state: &Cell<u64>) -> u64 {
     let s = state.get().wrapping_add(0x9e37_79b9_7f4a_7c15);
     state.set(s);
     let z = (s ^ s >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -24,6 +24,6 @@ pub fn next_random(state: &Cell<u64>) -> u64 {
 }
 
 /// Returns a random number below `n`, or 0 if `n` is 0.
-pub fn random_below(n: usize) -> usize {
+pub(crate) fn random_below(n: usize) -> usize {
     ((u128::from(random()) * n as u128) >> 64) as usize
 }

@@ -33,7 +33,7 @@ use owed::Owed;
 use rest::lock;
 
 /// The receiver of the keys of a snapshot.
-pub trait SnapshotSink: std::fmt::Debug + Send {
+pub(crate) trait SnapshotSink: std::fmt::Debug + Send {
     /// Takes a key with its value, its expiry (Unix time in milliseconds, possibly in the past),
     /// and its last use.
     fn add_key(&mut self, key: &[u8], value: ValueRef<'_>, expiry: Option<i64>, used: Option<UseNote>);
@@ -86,7 +86,7 @@ pub trait SnapshotSink: std::fmt::Debug + Send {
 
 /// The progress of a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Progress {
+pub(crate) enum Progress {
     /// There are more keys to hand over.
     More,
     /// All keys have been handed over.
@@ -226,7 +226,7 @@ fn go_on(snapshots: &mut [Snapshot], keys: &mut Keys<'_>, id: u64) -> Option<Pro
 impl Keyspace {
     /// Starts a snapshot of all keys, with the number `id`. If `began` has the current time, the
     /// snapshot includes the use of keys.
-    pub fn start_snapshot(&mut self, id: u64, to: Arc<Mutex<dyn SnapshotSink>>, began: Option<i64>) {
+    pub(crate) fn start_snapshot(&mut self, id: u64, to: Arc<Mutex<dyn SnapshotSink>>, began: Option<i64>) {
         let snapshot = self.new_snapshot(id, to);
         self.snapshots.push(Snapshot { began, ..snapshot });
     }
@@ -245,7 +245,7 @@ impl Keyspace {
     }
 
     /// Hands over more keys, until the receiver has enough for now.
-    pub fn go_on_with_snapshot(&mut self, id: u64) -> Progress {
+    pub(crate) fn go_on_with_snapshot(&mut self, id: u64) -> Progress {
         let (hasher, usage) = (&self.hasher, self.usage);
         let mut keys = Keys { slots: &mut self.slots, hasher, usage };
         let progress = go_on(&mut self.snapshots, &mut keys, id).or_else(|| {
@@ -263,13 +263,13 @@ impl Keyspace {
 
     /// Returns whether a snapshot still has to hand over keys of this database. With
     /// `within_value` it must have handed over a part of a large value.
-    pub fn has_snapshot(&self, id: u64, within_value: bool) -> bool {
+    pub(crate) fn has_snapshot(&self, id: u64, within_value: bool) -> bool {
         let all = self.deleted_slots.iter().flat_map(|deleted| &deleted.snapshots).chain(&self.snapshots);
         all.into_iter().any(|s| s.id == id && (!within_value || s.is_within_value()))
     }
 
     /// Ends a snapshot before all keys are handed over.
-    pub fn end_snapshot(&mut self, id: u64) {
+    pub(crate) fn end_snapshot(&mut self, id: u64) {
         self.snapshots.retain(|s| s.id != id);
         self.deleted_slots.iter_mut().for_each(|deleted| deleted.snapshots.retain(|s| s.id != id));
         self.drop_deleted_slots();

@@ -94,10 +94,10 @@ fn a_growing_slot_keeps_its_keys_their_order_and_a_scan() {
             assert!(keyspace.delete(&name(n - 2), 0, false));
         }
         if n % 100 == 99 {
-            cursor = keyspace.scan(cursor, 5, |key, _, _| met.push(key.to_vec()));
+            cursor = keyspace.scan_in(None, cursor, 5, |key, _, _| met.push(key.to_vec()));
         }
     }
-    assert_eq!(keyspace.scan(cursor, 9999, |key, _, _| met.push(key.to_vec())), 0);
+    assert_eq!(keyspace.scan_in(None, cursor, 9999, |key, _, _| met.push(key.to_vec())), 0);
     let kept: Vec<_> = (0..6500).filter(|n| n % 3 != 0 || *n == 6498).map(name).collect();
     assert!(kept[..60].iter().all(|key| met.contains(key)));
     assert!(keyspace.keys_in_slot(key_slot(b"t")).eq(kept.iter().rev()));
@@ -117,11 +117,11 @@ fn a_huge_slot_is_small_and_keeps_its_order_and_a_scan_while_it_shrinks() {
     }
     for n in 1..=66_000 {
         match n % 200 {
-            0 => cursor = keyspace.scan(cursor, 20, |key, _, _| met.push(key.to_vec())),
+            0 => cursor = keyspace.scan_in(None, cursor, 20, |key, _, _| met.push(key.to_vec())),
             _ => assert!(keyspace.delete(&name(n), 0, false)),
         }
     }
-    assert_eq!(keyspace.scan(cursor, 9999, |key, _, _| met.push(key.to_vec())), 0);
+    assert_eq!(keyspace.scan_in(None, cursor, 9999, |key, _, _| met.push(key.to_vec())), 0);
     let kept: Vec<_> = (200..=66_000).step_by(200).map(name).collect();
     assert!(kept.iter().all(|key| met.contains(key)));
     assert!(keyspace.keys_in_slot(key_slot(b"t")).eq(kept.iter().rev()));
@@ -214,7 +214,7 @@ fn a_scan_of_a_still_keyspace_meets_each_key_once() {
     let mut met: BTreeMap<Vec<u8>, usize> = BTreeMap::new();
     let mut cursor = 0;
     loop {
-        cursor = keyspace.scan(cursor, 7, |k, _, _| *met.entry(k.to_vec()).or_default() += 1);
+        cursor = keyspace.scan_in(None, cursor, 7, |k, _, _| *met.entry(k.to_vec()).or_default() += 1);
         if cursor == 0 {
             break;
         }
@@ -233,7 +233,7 @@ fn a_scan_meets_keys_that_are_replaced_meanwhile() {
         (0..keys).for_each(|i| keyspace.set(&name(i), number(i), Expiry::Never, 0));
         let (mut met, mut cursor, mut calls) = (std::collections::BTreeSet::new(), 0, 0);
         loop {
-            cursor = keyspace.scan(cursor, 10, |k, _, _| {
+            cursor = keyspace.scan_in(None, cursor, 10, |k, _, _| {
                 met.insert(k.to_vec());
             });
             calls += 1;
@@ -258,7 +258,7 @@ fn keys_that_have_gone_make_no_scan_longer() {
     (0..KEYS).for_each(|i| keyspace.set(&name(i), number(i), Expiry::Never, 0));
     (1..KEYS).for_each(|i| assert!(keyspace.delete(&name(i), 0, false)));
     let mut met = Vec::new();
-    assert_eq!(keyspace.scan(0, 10, |key, _, _| met.push(key.to_vec())), 0, "one call is enough");
+    assert_eq!(keyspace.scan_in(None, 0, 10, |key, _, _| met.push(key.to_vec())), 0, "one call is enough");
     assert_eq!(met, [name(0)]);
 }
 
@@ -303,7 +303,7 @@ fn a_packed_score_keeps_its_bits() {
 fn any_cursor_is_harmless() {
     let keyspace = filled(100);
     for cursor in [1, u64::MAX, 16384 << 32, 16383 << 32 | 0xffff_ffff] {
-        keyspace.scan(cursor, usize::MAX, |_, _, _| {});
+        keyspace.scan_in(None, cursor, usize::MAX, |_, _, _| {});
     }
 }
 
@@ -381,7 +381,7 @@ crate::seeded::quickcheck! {
                     plain.retain(|(_, when)| *when >= i64::from(n));
                 }
                 _ if i >= 40 && !scanned => {
-                    cursor = keyspace.scan(cursor, 9, |k, _, _| *met.entry(k.to_vec()).or_insert(0) += 1);
+                    cursor = keyspace.scan_in(None, cursor, 9, |k, _, _| *met.entry(k.to_vec()).or_insert(0) += 1);
                     scanned = cursor == 0;
                 }
                 _ => {}
@@ -390,7 +390,7 @@ crate::seeded::quickcheck! {
             assert!(listed.eq(plain.iter().rev().map(|(n, _)| name(*n))));
         }
         while !scanned {
-            cursor = keyspace.scan(cursor, 9, |k, _, _| *met.entry(k.to_vec()).or_insert(0) += 1);
+            cursor = keyspace.scan_in(None, cursor, 9, |k, _, _| *met.entry(k.to_vec()).or_insert(0) += 1);
             scanned = cursor == 0;
         }
         (0..40).all(|n| met.contains_key(&name(n)))
@@ -424,14 +424,14 @@ crate::seeded::quickcheck! {
                     assert_eq!(keyspace.use_or_expire(&key, 0).map(ValueRef::to_value), theirs);
                 }
                 _ if !ended => {
-                    cursor = keyspace.scan(cursor, 2, |k, _, _| met.push(k.to_vec()));
+                    cursor = keyspace.scan_in(None, cursor, 2, |k, _, _| met.push(k.to_vec()));
                     ended = cursor == 0;
                 }
                 _ => {}
             }
         }
         while !ended {
-            cursor = keyspace.scan(cursor, 2, |k, _, _| met.push(k.to_vec()));
+            cursor = keyspace.scan_in(None, cursor, 2, |k, _, _| met.push(k.to_vec()));
             ended = cursor == 0;
         }
         let counted: usize = keyspace.occupied().iter().map(|s| keyspace.slot_len(s)).sum();

@@ -5,7 +5,7 @@ use super::Keyspace;
 
 /// How the 32 bits of a key record its use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
-pub enum Usage {
+pub(crate) enum Usage {
     /// The Unix time of the last use, in seconds.
     #[default]
     Recent,
@@ -93,24 +93,24 @@ fn minutes(now: i64) -> u32 {
 impl Keyspace {
     /// Sets how the use of keys is recorded. The old records are not converted: each key gets a new
     /// one at its next use.
-    pub fn set_usage(&mut self, usage: Usage) {
+    pub(crate) fn set_usage(&mut self, usage: Usage) {
         self.usage = usage;
     }
 
     /// Returns the number of seconds since the last use of a key. This call does not count as a
     /// use.
-    pub fn idle_seconds(&self, key: &[u8], now: i64) -> Option<u64> {
+    pub(crate) fn idle_seconds(&self, key: &[u8], now: i64) -> Option<u64> {
         self.record(key).filter(|r| !self.is_expired(r, now)).map(|r| Usage::Recent.age(r.used(), now))
     }
 
     /// Returns how often a key was used, on a logarithmic scale up to 255.
-    pub fn frequency(&self, key: &[u8], now: i64) -> Option<u32> {
+    pub(crate) fn frequency(&self, key: &[u8], now: i64) -> Option<u32> {
         self.record(key).filter(|r| !self.is_expired(r, now)).map(|r| self.usage.count(r.used(), now))
     }
 
     /// Sets the use of a key as RESTORE gives it: its idle time in seconds, or its counter. The
     /// value that does not fit the current [`Usage`] is ignored.
-    pub fn set_used(&mut self, key: &[u8], idle_seconds: Option<i64>, count: Option<u8>, now: i64) {
+    pub(crate) fn set_used(&mut self, key: &[u8], idle_seconds: Option<i64>, count: Option<u8>, now: i64) {
         let used = match (self.usage, idle_seconds, count) {
             (Usage::Recent, Some(idle), _) => {
                 seconds(now).saturating_sub(u32::try_from(idle).unwrap_or(u32::MAX))

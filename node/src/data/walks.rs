@@ -27,16 +27,8 @@ impl Keyspace {
     /// A scan visits every key that exists from its start to its end, whatever is added, removed or
     /// replaced meanwhile. It visits the slots in order, and the keys of a slot in the order of
     /// their hashes. A cursor that no scan has returned does no harm.
-    pub fn scan(
-        &self,
-        cursor: u64,
-        count: usize,
-        visit: impl FnMut(&[u8], ValueRef<'_>, Option<i64>),
-    ) -> u64 {
-        self.scan_in(None, cursor, count, visit)
-    }
-
-    /// Like [`Keyspace::scan`]. If a slot is given, it visits only the keys of that one.
+    ///
+    /// If a slot is given, the scan visits only the keys of that one.
     pub(crate) fn scan_in(
         &self,
         only: Option<Slot>,
@@ -68,7 +60,7 @@ impl Keyspace {
     }
 
     /// Returns the key that the number `random` selects. Each key has an equal chance.
-    pub fn some_key(&self, random: u64) -> Option<&[u8]> {
+    pub(crate) fn some_key(&self, random: u64) -> Option<&[u8]> {
         let (slot, nth) = self.census.find((random as usize).checked_rem(self.visible_len())?)?;
         self.slots[slot.index()].record(nth as u32).map(Record::key)
     }

@@ -42,7 +42,7 @@ impl Watched {
 impl Keyspace {
     /// Notes that one more client watches a key. Returns the version of the key, which differs
     /// after each change.
-    pub fn watch(&mut self, key: &[u8]) -> u64 {
+    pub(crate) fn watch(&mut self, key: &[u8]) -> u64 {
         if let Some(version) = self.watched.keys.get_mut(key) {
             version.watchers += 1;
             return version.number;
@@ -54,7 +54,7 @@ impl Keyspace {
     }
 
     /// Notes that one client less watches a key.
-    pub fn unwatch(&mut self, key: &[u8]) {
+    pub(crate) fn unwatch(&mut self, key: &[u8]) {
         if let Some(version) = self.watched.keys.get_mut(key) {
             version.watchers -= 1;
             if version.watchers == 0 {
@@ -64,14 +64,14 @@ impl Keyspace {
     }
 
     /// Returns the version of a watched key, or `None` if no client watches it.
-    pub fn version(&self, key: &[u8]) -> Option<u64> {
+    pub(crate) fn version(&self, key: &[u8]) -> Option<u64> {
         self.watched.keys.get(key).map(|v| v.number)
     }
 
     /// Exchanges all keys of two databases. Clients that watch or await a key stay with the number
     /// of the database. A watched key that exists in either database counts as changed. Snapshots
     /// continue with the keys that they began with.
-    pub fn swap(&mut self, other: &mut Self, now: i64) {
+    pub(crate) fn swap(&mut self, other: &mut Self, now: i64) {
         std::mem::swap(self, other);
         std::mem::swap(&mut self.events, &mut other.events);
         std::mem::swap(&mut self.watched, &mut other.watched);
@@ -91,7 +91,7 @@ impl Keyspace {
     }
 
     /// Replaces all keys by those of `new`, which gets the old ones. The counters continue.
-    pub fn replace(&mut self, new: &mut Self, now: i64) {
+    pub(crate) fn replace(&mut self, new: &mut Self, now: i64) {
         let (expired, changes) = (self.expired, self.changes + self.len() as u64);
         new.expired_fields = self.expired_fields;
         self.swap(new, now);
@@ -99,7 +99,7 @@ impl Keyspace {
     }
 
     /// Returns the number of changes since the start.
-    pub fn changes(&self) -> u64 {
+    pub(crate) fn changes(&self) -> u64 {
         self.changes
     }
 }

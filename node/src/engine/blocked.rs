@@ -20,7 +20,7 @@ use crate::resp::{Args, OwnedArgs, Reply};
 
 /// Why a client waits, and until when.
 #[derive(Debug)]
-pub struct Blocked {
+pub(crate) struct Blocked {
     /// What the client waits for.
     pub why: Waiting,
     /// Unix time in milliseconds, or `None` to wait forever.
@@ -78,7 +78,7 @@ pub enum Waiting {
 
 /// A type of value that clients can wait for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Awaited {
+pub(crate) enum Awaited {
     /// A list.
     List,
     /// A sorted set.
@@ -128,7 +128,7 @@ struct QueueName {
 
 /// The clients that wait for each key.
 #[derive(Debug, Default)]
-pub struct Queues {
+pub(crate) struct Queues {
     /// Clients by their numbers, the first to be served in front.
     queues: BTreeMap<QueueName, BTreeMap<u64, Place>>,
     last: u64,
@@ -167,7 +167,7 @@ impl Queues {
 
 /// Why the wait of a client ends without a result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Unblocked<'a> {
+pub(crate) enum Unblocked<'a> {
     /// The time for the wait is over, or CLIENT UNBLOCK has ended it.
     TimedOut,
     /// It gets this error.
@@ -192,14 +192,14 @@ impl Session {
 
 impl Call<'_> {
     /// Whether the command may let its client wait. Within a transaction it may not.
-    pub fn may_wait(&self) -> bool {
+    pub(crate) fn may_wait(&self) -> bool {
         !self.session().in_exec && !self.session().repeats
     }
 
     /// Lets the client wait until one of the keys has a value of the awaited type. `serve` then
     /// gets `request` and writes the reply. Clients of one `group` share what arrives: if there is
     /// nothing for one of them, the others are not asked.
-    pub fn wait_for(
+    pub(crate) fn wait_for(
         &mut self,
         request: OwnedArgs,
         keys: Args<'_>,
@@ -462,7 +462,7 @@ impl Server<'_> {
 
     /// Redirects clients that wait for keys which this node does not serve any more (cluster.c
     /// `clusterRedirectBlockedClientIfNeeded`).
-    pub fn redirect_waiting(&mut self) {
+    pub(crate) fn redirect_waiting(&mut self) {
         let Some(routes) = self.control.routes.clone() else { return };
         for client in self.control.queues.places() {
             let session = &self.control.clients[client];
@@ -489,7 +489,7 @@ impl Server<'_> {
 
     /// Ends the connections of clients that wait for something that only a master can give
     /// (blocked.c `disconnectAllBlockedClients`).
-    pub fn disconnect_waiting(&mut self) {
+    pub(crate) fn disconnect_waiting(&mut self) {
         const WHY: &str =
             "-UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)";
         for client in self.control.clients.places() {

@@ -24,31 +24,31 @@ pub struct Call<'c> {
 
 impl Call<'_> {
     /// What the server knows of the client.
-    pub fn session(&self) -> &Session {
+    pub(crate) fn session(&self) -> &Session {
         &self.control.clients[self.client]
     }
 
     /// What the server knows of the client, for changes.
-    pub fn session_mut(&mut self) -> &mut Session {
+    pub(crate) fn session_mut(&mut self) -> &mut Session {
         &mut self.control.clients[self.client]
     }
 
     /// Forgets what the server keeps for the client: subscriptions, watched keys, a wait, MONITOR
     /// mode, and the role of a replica.
-    pub fn forget(&mut self) {
+    pub(crate) fn forget(&mut self) {
         let client = self.client;
         self.server().forget(client);
     }
 
     /// The data and the control together.
-    pub fn server(&mut self) -> Server<'_> {
+    pub(crate) fn server(&mut self) -> Server<'_> {
         Server { data: self.data, control: self.control }
     }
 
     /// Propagates another request instead of the client's own. It has to make the same change at
     /// any time and on any server, because replicas and the append-only file read it. A
     /// deterministic command does not need this.
-    pub fn propagate_instead<A: AsRef<[u8]>>(&mut self, request: impl IntoIterator<Item = A>) {
+    pub(crate) fn propagate_instead<A: AsRef<[u8]>>(&mut self, request: impl IntoIterator<Item = A>) {
         self.control.propagation.instead(request);
     }
 }

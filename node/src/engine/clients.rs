@@ -28,7 +28,7 @@ pub struct Clients {
 
 impl Clients {
     /// Adds a client. `new` makes its session for an id that no client had before.
-    pub fn add(&mut self, new: impl FnOnce(u64) -> Session) -> Place {
+    pub(crate) fn add(&mut self, new: impl FnOnce(u64) -> Session) -> Place {
         self.last_id += 1;
         let place = self.free.pop().unwrap_or_else(|| {
             self.sessions.push(None);
@@ -41,7 +41,7 @@ impl Clients {
     }
 
     /// Removes a client. Its place may be given to another one.
-    pub fn remove(&mut self, place: Place) {
+    pub(crate) fn remove(&mut self, place: Place) {
         if let Some(session) = self.sessions[place.0 as usize].take() {
             self.by_id.remove(&session.id);
             self.free.push(place);
@@ -49,13 +49,13 @@ impl Clients {
     }
 
     /// Finds a client by its id.
-    pub fn find(&self, id: u64) -> Option<Place> {
+    pub(crate) fn find(&self, id: u64) -> Option<Place> {
         self.by_id.get(&id).copied()
     }
 
     /// Returns the client at a place, or `None` if there is none. It may be another client than
     /// before.
-    pub fn get(&self, place: Place) -> Option<&Session> {
+    pub(crate) fn get(&self, place: Place) -> Option<&Session> {
         self.sessions.get(place.0 as usize)?.as_deref()
     }
 
@@ -70,12 +70,12 @@ impl Clients {
     }
 
     /// All clients, the oldest connection first.
-    pub fn iter(&self) -> impl Iterator<Item = &Session> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Session> {
         self.by_id.values().map(|&place| &self[place])
     }
 
     /// The places of all clients, the oldest connection first.
-    pub fn places(&self) -> Vec<Place> {
+    pub(crate) fn places(&self) -> Vec<Place> {
         self.by_id.values().copied().collect()
     }
 }

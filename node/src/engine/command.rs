@@ -51,7 +51,7 @@ pub struct Spec {
 
 impl Spec {
     /// A command without keys.
-    pub const fn new(
+    pub(crate) const fn new(
         name: &'static str,
         arity: i32,
         flags: &'static str,
@@ -79,38 +79,43 @@ impl Spec {
     }
 
     /// Sets the positions and the flags of its keys.
-    pub const fn keys(mut self, first: i32, last: i32, step: i32, flags: &'static str) -> Self {
+    pub(crate) const fn keys(mut self, first: i32, last: i32, step: i32, flags: &'static str) -> Self {
         self.keys = (first, last, step);
         self.key_flags = flags;
         self
     }
 
     /// Sets other flags for the keys from position `first` on.
-    pub const fn second(mut self, first: i32, flags: &'static str) -> Self {
+    pub(crate) const fn second(mut self, first: i32, flags: &'static str) -> Self {
         self.second = (first, flags);
         self
     }
 
     /// Declares that argument `at` gives the number of keys after it.
-    pub const fn counted(mut self, at: i32, flags: &'static str) -> Self {
+    pub(crate) const fn counted(mut self, at: i32, flags: &'static str) -> Self {
         self.counted = (at, flags);
         self
     }
 
     /// Declares keys that may stand at any position.
-    pub const fn elsewhere(mut self, flags: &'static [&'static str]) -> Self {
+    pub(crate) const fn elsewhere(mut self, flags: &'static [&'static str]) -> Self {
         self.elsewhere = flags;
         self
     }
 
     /// Hints for clients.
-    pub const fn tips(mut self, tips: &'static str) -> Self {
+    pub(crate) const fn tips(mut self, tips: &'static str) -> Self {
         self.tips = tips;
         self
     }
 
     /// What COMMAND DOCS says.
-    pub const fn about(mut self, group: &'static str, since: &'static str, summary: &'static str) -> Self {
+    pub(crate) const fn about(
+        mut self,
+        group: &'static str,
+        since: &'static str,
+        summary: &'static str,
+    ) -> Self {
         self.group = group;
         self.since = since;
         self.summary = summary;
@@ -118,7 +123,7 @@ impl Spec {
     }
 
     /// Its subcommands.
-    pub const fn subs(mut self, subs: &'static [Self]) -> Self {
+    pub(crate) const fn subs(mut self, subs: &'static [Self]) -> Self {
         self.subs = subs;
         self
     }
@@ -376,7 +381,7 @@ impl Command {
     }
 
     /// Whether a request may have `n` arguments.
-    pub fn fits(&self, n: usize) -> bool {
+    pub(crate) fn fits(&self, n: usize) -> bool {
         let wanted = self.spec.arity.unsigned_abs() as usize;
         if self.spec.arity < 0 { n >= wanted } else { n == wanted }
     }
@@ -387,13 +392,13 @@ impl Command {
     }
 
     /// A subcommand by its name in any case.
-    pub fn sub(&self, name: &[u8]) -> Option<&Self> {
+    pub(crate) fn sub(&self, name: &[u8]) -> Option<&Self> {
         self.subs.get(name.to_ascii_lowercase().as_slice())
     }
 
     /// Returns the positions of the keys of a request. If the argument that counts the keys has no
     /// valid number, the request has no keys (db.c `genericGetKeys`).
-    pub fn key_positions(&self, args: Args<'_>) -> impl Iterator<Item = usize> + use<> {
+    pub(crate) fn key_positions(&self, args: Args<'_>) -> impl Iterator<Item = usize> + use<> {
         let (first, last, step) = self.spec.keys;
         let (mut first, mut last, mut step) = (first as usize, last, (step as usize).max(1));
         if self.has(Flag::IsMigrate)
@@ -448,7 +453,7 @@ impl Command {
     }
 
     /// The keys of a request.
-    pub fn keys<'a>(&self, args: Args<'a>) -> impl Iterator<Item = &'a [u8]> + use<'a> {
+    pub(crate) fn keys<'a>(&self, args: Args<'a>) -> impl Iterator<Item = &'a [u8]> + use<'a> {
         self.key_positions(args).filter_map(move |i| args.get(i))
     }
 }

@@ -48,7 +48,7 @@ impl Data {
     }
 
     /// Reads the value of a key like [`Data::read`], but does not record a use.
-    pub fn read_without_use(&mut self, key: &[u8]) -> Option<ValueRef<'_>> {
+    pub(crate) fn read_without_use(&mut self, key: &[u8]) -> Option<ValueRef<'_>> {
         self.note_miss(key);
         let found = self.dbs[self.selected].get_or_expire(key, self.now_ms);
         self.hits += u64::from(found.is_some());
@@ -66,12 +66,12 @@ impl Data {
     }
 
     /// Reads a value that must be of type `T`.
-    pub fn find<T: Typed>(&mut self, key: &[u8]) -> Result<Option<&T>, WrongType> {
+    pub(crate) fn find<T: Typed>(&mut self, key: &[u8]) -> Result<Option<&T>, WrongType> {
         typed(self.read(key))
     }
 
     /// Reads several values, which must all be of type `T`.
-    pub fn find_all<'k, T: Typed>(
+    pub(crate) fn find_all<'k, T: Typed>(
         &mut self,
         keys: impl Iterator<Item = &'k [u8]> + Clone,
     ) -> Result<Vec<Option<&T>>, WrongType> {
@@ -83,33 +83,33 @@ impl Data {
     }
 
     /// Finds a value that the command may change.
-    pub fn find_to_change<T: Typed>(&mut self, key: &[u8]) -> Result<Option<&T>, WrongType> {
+    pub(crate) fn find_to_change<T: Typed>(&mut self, key: &[u8]) -> Result<Option<&T>, WrongType> {
         let now = self.now_ms;
         self.db().typed(key, now)
     }
 
     /// Finds a value that the caller changes now. A value of another type is not touched.
-    pub fn change<T: Typed>(&mut self, key: &[u8]) -> Result<Option<&mut T>, WrongType> {
+    pub(crate) fn change<T: Typed>(&mut self, key: &[u8]) -> Result<Option<&mut T>, WrongType> {
         let now = self.now_ms;
         self.db().change(key, Change::Existing, now)
     }
 
     /// Finds a value like [`Data::change`], but does not notify the clients that watch the key. If
     /// the caller changes the value, it calls [`Keyspace::changed`] or [`Keyspace::count_change`].
-    pub fn change_silently<T: Typed>(&mut self, key: &[u8]) -> Result<Option<&mut T>, WrongType> {
+    pub(crate) fn change_silently<T: Typed>(&mut self, key: &[u8]) -> Result<Option<&mut T>, WrongType> {
         let now = self.now_ms;
         self.db().change(key, Change::Silently, now)
     }
 
     /// Finds a value like [`Data::change`]. A missing key gets an empty value, to which the caller
     /// adds something.
-    pub fn change_or_new<T: Typed>(&mut self, key: &[u8]) -> Result<&mut T, WrongType> {
+    pub(crate) fn change_or_new<T: Typed>(&mut self, key: &[u8]) -> Result<&mut T, WrongType> {
         let now = self.now_ms;
         self.db().change(key, Change::OrNew, now)?.ok_or(WrongType)
     }
 
     /// Removes a key whose last member has gone.
-    pub fn drop_if_empty(&mut self, key: &[u8]) {
+    pub(crate) fn drop_if_empty(&mut self, key: &[u8]) {
         let (now, db) = (self.now_ms, &mut self.dbs[self.selected]);
         if db.get_unexpired(key, now).is_some_and(ValueRef::has_no_elements) {
             db.remove(key, now);
@@ -119,7 +119,7 @@ impl Data {
 
     /// Stores a result under a key and replaces its old value. An empty result removes the key.
     /// `event` is the keyspace event of the command.
-    pub fn store(&mut self, key: &[u8], value: impl Typed, event: (EventKind, &'static str)) {
+    pub(crate) fn store(&mut self, key: &[u8], value: impl Typed, event: (EventKind, &'static str)) {
         let (now, db) = (self.now_ms, &mut self.dbs[self.selected]);
         let value = value.into_value();
         if !ValueRef::from(&value).has_no_elements() {
@@ -131,12 +131,12 @@ impl Data {
     }
 
     /// Notes a keyspace event of a key.
-    pub fn note(&mut self, kind: EventKind, event: &'static str, key: &[u8]) {
+    pub(crate) fn note(&mut self, kind: EventKind, event: &'static str, key: &[u8]) {
         self.db().note(kind, event, key);
     }
 
     /// How many changes there have been in the whole data set.
-    pub fn changes(&self) -> u64 {
+    pub(crate) fn changes(&self) -> u64 {
         self.other_changes + self.dbs.iter().map(Keyspace::changes).sum::<u64>()
     }
 }

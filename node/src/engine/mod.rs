@@ -62,7 +62,9 @@ use crate::replication::Replication;
 use crate::resp::Args;
 use crate::trace::Tracer;
 
-pub use blocked::{Awaited, Blocked, KeyWait, Queues, Serve, Unblocked, Waiting};
+pub(crate) use blocked::Queues;
+pub(crate) use blocked::{Awaited, Blocked, Unblocked};
+pub use blocked::{KeyWait, Serve, Waiting};
 pub use call::Call;
 pub use clients::{Clients, Place};
 pub use command::{Command, Flag, Handler, Spec};
@@ -78,18 +80,22 @@ pub use names::{Commands, Table};
 pub(crate) use needs::Needs;
 pub use outbox::Outbox;
 pub use propagate::{PropagatedWrites, Propagation};
-pub use pubsub::{PubSub, Topic};
+pub(crate) use pubsub::PubSub;
+pub(crate) use pubsub::Topic;
 pub(crate) use reclaim::reclaim;
 pub(crate) use repeat::{MAX_REPEATED_STRING, Offline, selected_by};
-pub use scripts::{Function, Libraries, Library, RestorePolicy, RunningFunction, Script, Scripts};
+pub(crate) use scripts::RestorePolicy;
+pub use scripts::{Function, Libraries, Library, Script, Scripts};
 pub(crate) use session::PongNumber;
-pub use session::{Close, DumpContents, Handshake, ReplyMode, Session, Subscriptions, Watch};
+pub use session::Session;
+pub(crate) use session::{Close, ReplyMode, Watch};
+pub use session::{DumpContents, Handshake};
 pub(crate) use session::{Inflow, is_localhost};
-pub use shutdown::ShutdownRules;
+pub(crate) use shutdown::ShutdownRules;
 pub(crate) use shutdown::{ClusterShutdown, finish_shutdown};
 pub(crate) use sweep::sweep;
 pub(crate) use tracking::{Tracker, TrackingMode};
-pub use transaction::Transaction;
+pub(crate) use transaction::Transaction;
 
 use access::Access;
 use commit::Commit;
@@ -104,7 +110,7 @@ use tracking::Tracking;
 pub(crate) const REDIS_VERSION: &str = "7.0.15";
 
 /// The engine, which all tasks share. They run on one thread.
-pub type Shared = Rc<RefCell<Engine>>;
+pub(crate) type Shared = Rc<RefCell<Engine>>;
 
 /// The state of the server.
 pub struct Engine {
@@ -129,11 +135,11 @@ pub struct Control {
     /// The connected clients.
     pub clients: Clients,
     /// Clients that wait for keys.
-    pub queues: Queues,
+    pub(crate) queues: Queues,
     /// Writes on their way to the replicas and to the append-only file.
     pub propagation: Propagation,
     /// The append-only file.
-    pub aof: Aof,
+    pub(crate) aof: Aof,
     /// Counters for INFO.
     pub stats: Stats,
     /// How many requests and logins were denied, for each reason of ACL LOG.
@@ -141,21 +147,21 @@ pub struct Control {
     /// Counters for CLUSTER SLOT-STATS.
     pub(crate) slot_loads: SlotLoads,
     /// Subscriptions.
-    pub pubsub: PubSub,
+    pub(crate) pubsub: PubSub,
     /// The keys that clients have cached.
     pub(crate) tracking: Tracking,
     /// Commands that took long.
-    pub slowlog: SlowLog,
+    pub(crate) slowlog: SlowLog,
     /// How fast counters grow.
-    pub rates: Rates,
+    pub(crate) rates: Rates,
     /// Spikes that the latency monitor has noted.
-    pub latency: Latency,
+    pub(crate) latency: Latency,
     /// CLIENT PAUSE, while it is in force.
-    pub pause: Option<Pause>,
+    pub(crate) pause: Option<Pause>,
     /// The number of clients in MONITOR mode.
-    pub monitors: usize,
+    pub(crate) monitors: usize,
     /// The commands, by the names under which clients find them.
-    pub commands: Commands,
+    pub(crate) commands: Commands,
     /// The users.
     pub(crate) access: Access,
     /// Which node serves which slot. The cluster publishes this table after each change. It is
@@ -171,54 +177,52 @@ pub struct Control {
     pub(crate) commit: Commit,
     pub(crate) views: gate::ViewWork,
     /// 40 random hexadecimal digits, new at each start.
-    pub run_id: String,
+    pub(crate) run_id: String,
     /// The replicas of this server, and its master.
     pub replication: Replication,
     /// How many dumps have begun.
     pub(crate) dumps: u64,
     /// Present while the data set is loaded.
-    pub loading: Option<Loading>,
+    pub(crate) loading: Option<Loading>,
     /// How many keys the last loaded file had.
-    pub last_load: Loaded,
+    pub(crate) last_load: Loaded,
     /// The memory in use just before the first client could connect, in bytes.
-    pub baseline: usize,
+    pub(crate) baseline: usize,
     /// When the server started.
-    pub started: Instant,
-    /// When the server started, as Unix time in seconds.
-    pub started_unix: i64,
+    pub(crate) started: Instant,
     /// The port that clients connect to.
-    pub port: u16,
+    pub(crate) port: u16,
     /// The log.
-    pub log: Rc<Log>,
+    pub(crate) log: Rc<Log>,
     /// Values that another thread frees.
     pub garbage: Arc<Garbage>,
     /// Threads that read from clients and write to them.
-    pub io_threads: IoThreads,
+    pub(crate) io_threads: IoThreads,
     /// Whether ready clients are served together, with io_uring.
     pub(crate) has_ring: bool,
     /// Connections that MIGRATE keeps.
-    pub sockets: SocketCache,
+    pub(crate) sockets: SocketCache,
     /// How many connections of the cluster bus may be open on which no known node has sent
     /// anything.
-    pub max_strangers: usize,
+    pub(crate) max_strangers: usize,
     /// The running save, and the results of earlier ones.
-    pub saves: Saves,
+    pub(crate) saves: Saves,
     /// How the server is to end. Absent if it is not to end.
-    pub shutdown: Option<ShutdownRules>,
+    pub(crate) shutdown: Option<ShutdownRules>,
     /// What a cluster node does before that end.
     pub(crate) cluster_shutdown: ClusterShutdown,
     /// Until when the end waits for the replicas at most, as Unix time in milliseconds.
     pub(crate) shutdown_waits_until: Option<i64>,
     /// Whether the server is about to end. No request runs then.
-    pub stopping: bool,
+    pub(crate) stopping: bool,
     /// Notified when `shutdown` is set.
-    pub stop: Rc<Notify>,
+    pub(crate) stop: Rc<Notify>,
     /// Whether DEBUG PAUSE-CRON has stopped the periodic work.
-    pub is_cron_paused: bool,
+    pub(crate) is_cron_paused: bool,
     /// Whether RESTORE ignores the checksum of a payload (DEBUG SET-SKIP-CHECKSUM-VALIDATION).
-    pub skips_checksums: bool,
+    pub(crate) skips_checksums: bool,
     /// The type of cluster bus messages that are ignored (DEBUG DROP-CLUSTER-PACKET-FILTER).
-    pub dropped_packets: Option<u16>,
+    pub(crate) dropped_packets: Option<u16>,
     pub(crate) limits: CachedLimits,
     /// The memory that all clients take, in bytes.
     pub(crate) clients_memory: usize,
@@ -262,7 +266,7 @@ pub(crate) struct Listening {
     pub(crate) task: AbortHandle,
 }
 
-/// What the cluster node does for the engine. [`Server::with_cluster`] and [`Call::with_cluster`]
+/// What the cluster node does for the engine. `Server::with_cluster` and `Call::with_cluster`
 /// take it out of [`Control::cluster`] while they run.
 pub trait ClusterHook {
     /// Runs a subcommand of CLUSTER and writes its reply. Its name and number of arguments have
@@ -537,7 +541,6 @@ impl Engine {
             last_load: Loaded::default(),
             baseline: 0,
             started: Instant::now(),
-            started_unix: unix_micros() / 1_000_000,
             port: u16::try_from(config.int(key::PORT)).unwrap_or(0),
             log,
             garbage: Arc::default(),
@@ -592,12 +595,12 @@ impl Engine {
 
 impl Control {
     /// Whether the server is a cluster node.
-    pub fn cluster_enabled(&self) -> bool {
+    pub(crate) fn cluster_enabled(&self) -> bool {
         self.config.yes(key::CLUSTER_ENABLED)
     }
 
     /// Returns the address of this server's master, or `None` if this server is a master.
-    pub fn master(&self) -> Option<(String, u16)> {
+    pub(crate) fn master(&self) -> Option<(String, u16)> {
         match &self.cluster {
             Some(cluster) => cluster.master(),
             None => self.replication.master().map(|master| (master.host.clone(), master.port)),
@@ -614,7 +617,10 @@ impl Control {
 
 impl Call<'_> {
     /// Runs `f` with the cluster and this call. Returns `None` without cluster support.
-    pub fn with_cluster<T>(&mut self, f: impl FnOnce(&mut dyn ClusterHook, &mut Self) -> T) -> Option<T> {
+    pub(crate) fn with_cluster<T>(
+        &mut self,
+        f: impl FnOnce(&mut dyn ClusterHook, &mut Self) -> T,
+    ) -> Option<T> {
         let mut cluster = self.control.cluster.take()?;
         let result = f(&mut *cluster, self);
         self.control.cluster = Some(cluster);
@@ -630,7 +636,7 @@ impl Server<'_> {
 
     /// Reads the clock, and returns Unix time in microseconds. This is called before each request,
     /// and after anything that blocks the thread.
-    pub fn tick(&mut self) -> i64 {
+    pub(crate) fn tick(&mut self) -> i64 {
         let now = unix_micros();
         self.data.now_ms = now / 1000;
         now
@@ -638,7 +644,7 @@ impl Server<'_> {
 
     /// Publishes which node serves which slot. Clients that wait for keys of another node are
     /// redirected, and shard subscriptions of its slots end.
-    pub fn publish_routes(&mut self, routes: RouteTable) {
+    pub(crate) fn publish_routes(&mut self, routes: RouteTable) {
         self.control.slot_loads.reset(|slot| !routes.serves_shard(slot));
         self.control.routes = Some(Rc::new(routes));
         self.control.drop_foreign_shards();
@@ -648,7 +654,7 @@ impl Server<'_> {
 
     /// Closes the connection of a client that speaks HTTP (networking.c `securityWarningCommand`).
     /// A web page may have made a browser send commands to this server in the body of a request.
-    pub fn refuse_http(&mut self, client: Place) {
+    pub(crate) fn refuse_http(&mut self, client: Place) {
         let (now, control) = (self.data.now_ms, &mut *self.control);
         control.clients[client].close = Close::Now;
         let said = control.stats.http_warning_ms.is_some_and(|when| now - when < 60_000);
@@ -735,7 +741,10 @@ impl Server<'_> {
     }
 
     /// Runs `f` with the cluster and this server. Returns `None` without cluster support.
-    pub fn with_cluster<T>(&mut self, f: impl FnOnce(&mut dyn ClusterHook, &mut Self) -> T) -> Option<T> {
+    pub(crate) fn with_cluster<T>(
+        &mut self,
+        f: impl FnOnce(&mut dyn ClusterHook, &mut Self) -> T,
+    ) -> Option<T> {
         let mut cluster = self.control.cluster.take()?;
         let result = f(&mut *cluster, self);
         self.control.cluster = Some(cluster);
@@ -763,7 +772,7 @@ impl Server<'_> {
 
     /// Forgets a client: its subscriptions, the keys that it watches or waits for, and the dump
     /// that it takes.
-    pub fn forget(&mut self, client: Place) {
+    pub(crate) fn forget(&mut self, client: Place) {
         self.control.end_subscriptions(client);
         self.unwatch(client);
         self.stop_tracking(client);

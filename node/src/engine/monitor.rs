@@ -10,7 +10,7 @@ use crate::resp::{Args, Reply, quote};
 impl Call<'_> {
     /// Shows a command to all clients in MONITOR mode before it runs. Scripts do this, so that
     /// their own commands are shown after them.
-    pub fn show_to_monitors(&mut self) {
+    pub(crate) fn show_to_monitors(&mut self) {
         if self.control.monitors > 0 {
             let (client, command, args) = (self.client, self.command, self.args);
             feed(&mut self.server(), client, command, args);

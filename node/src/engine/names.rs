@@ -34,7 +34,7 @@ fn short_name(name: &[u8]) -> Option<u64> {
 
 impl Commands {
     /// All commands of a table under their own names.
-    pub fn new(table: &'static Table) -> Self {
+    pub(crate) fn new(table: &'static Table) -> Self {
         let short = table.iter().filter_map(|(name, command)| Some((short_name(name)?, command))).collect();
         Self { table, short, renamed: HashMap::new() }
     }
@@ -79,7 +79,7 @@ impl Commands {
     }
 
     /// The command or subcommand that a request names.
-    pub fn lookup(&self, args: Args<'_>) -> Option<&'static Command> {
+    pub(crate) fn lookup(&self, args: Args<'_>) -> Option<&'static Command> {
         let command = self.find(&args[0])?;
         match args.get(1) {
             Some(word) if !command.subs.is_empty() => command.sub(word),

@@ -94,7 +94,7 @@ impl Outbox {
     }
 
     /// Sends a message that is not a reply to the client's running command.
-    pub fn send(&mut self, message: &[u8]) {
+    pub(crate) fn send(&mut self, message: &[u8]) {
         let from = self.end_of(&self.stream);
         self.send_without_data(message);
         if self.lent.is_none() {
@@ -394,17 +394,17 @@ impl Outbox {
     }
 
     /// Whether output was lost because of the limit of the stream.
-    pub fn is_cut(&self) -> bool {
+    pub(crate) fn is_cut(&self) -> bool {
         self.stream.is_cut()
     }
 
     /// How many bytes are not sent yet.
-    pub fn unsent(&self) -> usize {
+    pub(crate) fn unsent(&self) -> usize {
         self.lent.map_or(0, |(unsent, _)| unsent) + self.stream.pending().len()
     }
 
     /// Returns the memory that the output takes, in bytes.
-    pub fn capacity(&self) -> usize {
+    pub(crate) fn capacity(&self) -> usize {
         let notes = self.parts.memory() + self.holds.capacity() * size_of::<Hold>();
         self.lent.map_or(0, |(_, capacity)| capacity) + self.stream.capacity() + notes
     }

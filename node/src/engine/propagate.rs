@@ -132,7 +132,7 @@ pub(crate) struct Mark {
 
 impl Propagation {
     /// Whether replicas, the append-only file or the target of an export read the writes.
-    pub fn is_read(&self) -> bool {
+    pub(crate) fn is_read(&self) -> bool {
         self.is_recorded() || self.for_exports
     }
 
@@ -158,7 +158,7 @@ impl Propagation {
     }
 
     /// Takes back the memory that [`Propagation::take`] returned.
-    pub fn give_back(&mut self, mut writes: PropagatedWrites) {
+    pub(crate) fn give_back(&mut self, mut writes: PropagatedWrites) {
         /// A buffer that is larger than this is freed, in bytes.
         const KEPT: usize = 1 << 20;
         if self.writes.is_empty() && writes.bytes.capacity() <= KEPT {
@@ -196,7 +196,7 @@ impl Propagation {
     }
 
     /// See [`Call::propagate_instead`](super::Call::propagate_instead).
-    pub fn instead<A: AsRef<[u8]>>(&mut self, request: impl IntoIterator<Item = A>) {
+    pub(crate) fn instead<A: AsRef<[u8]>>(&mut self, request: impl IntoIterator<Item = A>) {
         if self.is_read() {
             self.instead.push(EncodedRequest::new(&Vec::from_iter(request)));
         }
@@ -264,7 +264,7 @@ impl Propagation {
     }
 
     /// Records a request that changes no data, for replicas only.
-    pub fn add_for_replicas(&mut self, request: Args<'_>) {
+    pub(crate) fn add_for_replicas(&mut self, request: Args<'_>) {
         if self.for_replicas {
             let start = self.writes.bytes.len();
             write_request(&mut self.writes.bytes, request.iter());
@@ -274,7 +274,7 @@ impl Propagation {
 
     /// Records a published message, for replicas only. As in Redis, no message comes before the first
     /// SELECT.
-    pub fn add_message(&mut self, db: usize, request: Args<'_>) {
+    pub(crate) fn add_message(&mut self, db: usize, request: Args<'_>) {
         if self.for_replicas && self.selected.is_none() {
             self.select(db);
         }
@@ -315,7 +315,7 @@ impl Server<'_> {
     }
 
     /// Starts or stops recording writes for replicas.
-    pub fn propagate_to_replicas(&mut self, on: bool) {
+    pub(crate) fn propagate_to_replicas(&mut self, on: bool) {
         self.change_readers(|propagation| propagation.for_replicas = on);
     }
 
@@ -377,7 +377,7 @@ impl Server<'_> {
     }
 
     /// Deletes all keys of all databases, and propagates a FLUSHALL.
-    pub fn flush_all(&mut self) {
+    pub(crate) fn flush_all(&mut self) {
         self.propagate_dropped();
         let lazy = self.control.limits.lazy_flush;
         self.data.dbs.iter_mut().for_each(|db| db.clear(lazy));

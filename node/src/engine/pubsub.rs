@@ -13,7 +13,7 @@ type Names = HashMap<Box<[u8]>, BTreeSet<u64>, ahash::RandomState>;
 
 /// All subscriptions.
 #[derive(Debug, Default)]
-pub struct PubSub {
+pub(crate) struct PubSub {
     channels: Names,
     patterns: Names,
     /// Shard channels, slot by slot.
@@ -22,7 +22,7 @@ pub struct PubSub {
 
 /// A kind of subscription.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Topic {
+pub(crate) enum Topic {
     /// A channel by name.
     Channel,
     /// All channels that match a pattern.
@@ -33,7 +33,7 @@ pub enum Topic {
 
 impl Topic {
     /// The word that confirms a subscription.
-    pub fn subscribed(self) -> &'static str {
+    pub(crate) fn subscribed(self) -> &'static str {
         match self {
             Self::Channel => "subscribe",
             Self::Pattern => "psubscribe",
@@ -42,7 +42,7 @@ impl Topic {
     }
 
     /// The word that confirms the end of a subscription.
-    pub fn unsubscribed(self) -> &'static str {
+    pub(crate) fn unsubscribed(self) -> &'static str {
         match self {
             Self::Channel => "unsubscribe",
             Self::Pattern => "punsubscribe",
@@ -96,7 +96,7 @@ impl PubSub {
     }
 
     /// The channels that have subscribers and match a pattern, if one is given.
-    pub fn active(&self, topic: Topic, pattern: Option<&[u8]>) -> Vec<&[u8]> {
+    pub(crate) fn active(&self, topic: Topic, pattern: Option<&[u8]>) -> Vec<&[u8]> {
         let matches = |name: &&[u8]| pattern.is_none_or(|p| glob_match(p, name));
         match topic {
             Topic::Shard => {
@@ -107,7 +107,7 @@ impl PubSub {
     }
 
     /// Returns how many clients have subscribed to a channel or a pattern.
-    pub fn subscribers(&self, topic: Topic, name: &[u8]) -> usize {
+    pub(crate) fn subscribers(&self, topic: Topic, name: &[u8]) -> usize {
         let names = match topic {
             Topic::Shard => self.shard.get(&key_slot(name)),
             Topic::Channel => Some(&self.channels),
@@ -117,7 +117,7 @@ impl PubSub {
     }
 
     /// Returns how many channels, patterns and shard channels have subscribers.
-    pub fn totals(&self) -> (usize, usize, usize) {
+    pub(crate) fn totals(&self) -> (usize, usize, usize) {
         (self.channels.len(), self.patterns.len(), self.shard.values().map(HashMap::len).sum())
     }
 }
@@ -137,7 +137,7 @@ fn confirmation(protocol: Protocol, word: &str, name: Option<&[u8]>, count: usiz
 
 impl Call<'_> {
     /// Subscribes the client, and confirms it.
-    pub fn subscribe(&mut self, topic: Topic, name: &[u8]) {
+    pub(crate) fn subscribe(&mut self, topic: Topic, name: &[u8]) {
         let session = &mut self.control.clients[self.client];
         if topic.of(session).insert(name.into()) {
             session.add_name(name);
@@ -147,7 +147,7 @@ impl Call<'_> {
     }
 
     /// Ends a subscription of the client, and confirms it.
-    pub fn unsubscribe(&mut self, topic: Topic, name: &[u8]) {
+    pub(crate) fn unsubscribe(&mut self, topic: Topic, name: &[u8]) {
         let session = &mut self.control.clients[self.client];
         if topic.of(session).remove(name) {
             session.drop_name(name);
@@ -157,7 +157,7 @@ impl Call<'_> {
     }
 
     /// Ends all subscriptions of a kind, and confirms each. If there are none, it confirms that.
-    pub fn unsubscribe_all(&mut self, topic: Topic) {
+    pub(crate) fn unsubscribe_all(&mut self, topic: Topic) {
         let names = topic.of(self.session_mut()).clone();
         for name in &names {
             self.unsubscribe(topic, name);
@@ -216,7 +216,7 @@ impl Control {
 
 impl Server<'_> {
     /// Delivers a message to this node's subscribers, and returns how many there are.
-    pub fn deliver(&mut self, sharded: bool, channel: &[u8], message: &[u8]) -> usize {
+    pub(crate) fn deliver(&mut self, sharded: bool, channel: &[u8], message: &[u8]) -> usize {
         let mut receivers = 0;
         let pubsub = &self.control.pubsub;
         let (word, names) = match sharded {

@@ -27,7 +27,7 @@ pub(crate) fn is_localhost(ip: IpAddr) -> bool {
 
 /// Whether a connection stays.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Close {
+pub(crate) enum Close {
     /// The connection stays open.
     Open,
     /// The connection ends once its replies are sent.
@@ -38,7 +38,7 @@ pub enum Close {
 
 /// What CLIENT REPLY has asked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ReplyMode {
+pub(crate) enum ReplyMode {
     /// Replies are sent.
     On,
     /// No replies are sent.
@@ -51,7 +51,7 @@ pub enum ReplyMode {
 
 /// The state of a key when a client began to watch it.
 #[derive(Clone, Copy, Debug)]
-pub struct Watch {
+pub(crate) struct Watch {
     /// The version of the key.
     pub version: u64,
     /// Whether the key existed.
@@ -89,7 +89,7 @@ pub enum DumpContents {
 
 /// What a client has subscribed to.
 #[derive(Clone, Debug, Default)]
-pub struct Subscriptions {
+pub(crate) struct Subscriptions {
     /// Channels.
     pub channels: BTreeSet<Box<[u8]>>,
     /// Patterns of channels.
@@ -100,7 +100,7 @@ pub struct Subscriptions {
 
 impl Subscriptions {
     /// Whether there are no subscriptions.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.channels.is_empty() && self.patterns.is_empty() && self.shard.is_empty()
     }
 }
@@ -147,50 +147,50 @@ pub(crate) type PongNumber = (u64, u64);
 #[derive(Debug)]
 pub struct Session {
     /// Its id. No two clients ever have equal ids.
-    pub id: u64,
+    pub(crate) id: u64,
     /// Its address.
-    pub peer: String,
+    pub(crate) peer: String,
     /// The address that it connected to.
-    pub local: String,
+    pub(crate) local: String,
     /// Whether it is connected to the Unix socket.
-    pub is_unix: bool,
+    pub(crate) is_unix: bool,
     /// Whether its connection has TLS.
     pub(crate) is_tls: bool,
     /// The number of its socket; -1 without one.
-    pub fd: i32,
+    pub(crate) fd: i32,
     /// The name that it has set with CLIENT SETNAME.
-    pub name: Vec<u8>,
+    pub(crate) name: Vec<u8>,
     /// Its output.
     pub outbox: Outbox,
     /// Its connection, from which its task reads. Absent for an internal client of the server.
     pub(crate) stream: Option<Rc<RefCell<ClientStream>>>,
     /// The selected database.
-    pub db: usize,
+    pub(crate) db: usize,
     /// Whether it may run commands.
-    pub authenticated: bool,
+    pub(crate) authenticated: bool,
     /// Its user. An internal client has none, and may do everything.
     pub(crate) user: Option<Rc<User>>,
     /// Whether it is an internal client that repeats writes from elsewhere. The usual checks do not
     /// apply to it.
-    pub repeats: bool,
+    pub(crate) repeats: bool,
     /// Present between MULTI and EXEC.
-    pub multi: Option<Transaction>,
+    pub(crate) multi: Option<Transaction>,
     /// Whether its transaction or its script is running.
-    pub in_exec: bool,
+    pub(crate) in_exec: bool,
     /// Whether its script is running.
-    pub in_script: bool,
+    pub(crate) in_script: bool,
     /// The keys that it watches, with their databases.
-    pub watching: BTreeMap<(usize, Box<[u8]>), Watch>,
+    pub(crate) watching: BTreeMap<(usize, Box<[u8]>), Watch>,
     /// What it has subscribed to.
-    pub subscriptions: Subscriptions,
+    pub(crate) subscriptions: Subscriptions,
     /// Present if it has turned CLIENT TRACKING on.
     pub(crate) tracker: Option<Box<Tracker>>,
     /// The approximate memory of its names in bytes, which `MAX_NAMES` limits.
-    pub names: usize,
+    pub(crate) names: usize,
     /// Whether it is in MONITOR mode.
-    pub monitor: bool,
+    pub(crate) monitor: bool,
     /// What it has reported with REPLCONF.
-    pub handshake: Handshake,
+    pub(crate) handshake: Handshake,
     /// The form in which it reads hashes with expiring fields in a dump.
     pub(crate) dialect: crate::rdb::Dialect,
     /// The cluster node as which it has named itself with REPLCONF.
@@ -198,64 +198,64 @@ pub struct Session {
     /// Whether it has said with REPLCONF that it reads blocks of keys.
     pub(crate) reads_blocks: bool,
     /// Present if it is a replica, or takes a dump.
-    pub replica: Option<Box<Replica>>,
+    pub(crate) replica: Option<Box<Replica>>,
     /// Present if it is the source of an import.
     pub(crate) inflow: Option<Box<Inflow>>,
     /// The offset in the replication stream after its last write. `None` if it has to be looked up.
-    pub last_write: Option<i64>,
+    pub(crate) last_write: Option<i64>,
     /// The group of the append-only file with the last write of its earlier turns.
     pub(crate) last_group: u64,
     /// Present if its last wait for replicas is that of WAITAOF.
     pub(crate) file_wait: Option<crate::replication::FileWait>,
     /// Whether its last requests have imported keys from another node and are not answered yet.
-    pub has_imported: bool,
+    pub(crate) has_imported: bool,
     /// Whether the answer to one of its last requests is ASK, and is not sent yet.
-    pub is_sent_on: bool,
+    pub(crate) is_sent_on: bool,
     /// Whether the replicas were told of slots that its next request gives to this node.
-    pub has_told_slots: bool,
+    pub(crate) has_told_slots: bool,
     /// Whether its FLUSHALL waits for the memory too, when the empty data set is saved.
     pub(crate) awaits_freeing: bool,
     /// The masters that were asked for their epochs before its next request. Each has the PONG that
     /// will answer, until that has arrived or the master is silent.
     pub(crate) awaited_pongs: BTreeMap<slotproof_model::NodeId, Option<PongNumber>>,
     /// What it waits for. Absent if it does not wait.
-    pub blocked: Option<Blocked>,
+    pub(crate) blocked: Option<Blocked>,
     /// For how long its next request may wait before it runs.
     pub(crate) delay: Delay,
     /// Whether an ASKING applies to its next command.
-    pub asking: bool,
+    pub(crate) asking: bool,
     /// Whether it may read from a replica (READONLY).
     pub readonly: bool,
     /// What CLIENT REPLY has asked for.
-    pub reply_mode: ReplyMode,
+    pub(crate) reply_mode: ReplyMode,
     /// What CLIENT NO-EVICT has asked for.
-    pub no_evict: bool,
+    pub(crate) no_evict: bool,
     /// What CLIENT NO-TOUCH has asked for: of its commands, only TOUCH counts as a use of keys.
-    pub no_touch: bool,
+    pub(crate) no_touch: bool,
     /// The name and version of its library, from CLIENT SETINFO.
-    pub library: [Vec<u8>; 2],
+    pub(crate) library: [Vec<u8>; 2],
     /// Whether the connection stays.
-    pub close: Close,
+    pub(crate) close: Close,
     /// When it connected, Unix time in milliseconds.
-    pub created_ms: i64,
+    pub(crate) created_ms: i64,
     /// When it last sent something, Unix time in milliseconds.
-    pub active_ms: i64,
+    pub(crate) active_ms: i64,
     /// The full name of its last command.
-    pub last_command: &'static str,
+    pub(crate) last_command: &'static str,
     /// What has been read from it in a round, or while a script ran. This runs before anything else
     /// is read.
-    pub ahead: Vec<u8>,
+    pub(crate) ahead: Vec<u8>,
     /// How many bytes of its requests are not executed yet.
-    pub queued_input: usize,
+    pub(crate) queued_input: usize,
     /// The free space in its input buffer, in bytes.
-    pub input_room: usize,
+    pub(crate) input_room: usize,
     /// Its memory in bytes, when this was last computed.
-    pub weight: usize,
+    pub(crate) weight: usize,
 }
 
 impl Session {
     /// A client that has just connected.
-    pub fn new(id: u64, peer: String, local: String, now_ms: i64, authenticated: bool) -> Self {
+    pub(crate) fn new(id: u64, peer: String, local: String, now_ms: i64, authenticated: bool) -> Self {
         Self {
             id,
             peer,
@@ -312,7 +312,7 @@ impl Session {
     }
 
     /// The memory that it takes, in bytes.
-    pub fn memory(&self) -> usize {
+    pub(crate) fn memory(&self) -> usize {
         let queue = self.multi.as_ref().map_or(0, |m| m.size);
         size_of::<Self>()
             + self.queued_input
@@ -327,7 +327,7 @@ impl Session {
 
     /// Counts a name that it has subscribed to, watches or waits for. Closes the connection if the
     /// names take too much memory.
-    pub fn add_name(&mut self, name: &[u8]) {
+    pub(crate) fn add_name(&mut self, name: &[u8]) {
         self.names += Self::name_size(name);
         if self.names > MAX_NAMES {
             self.kill();
@@ -335,7 +335,7 @@ impl Session {
     }
 
     /// Stops counting a name.
-    pub fn drop_name(&mut self, name: &[u8]) {
+    pub(crate) fn drop_name(&mut self, name: &[u8]) {
         self.names = self.names.saturating_sub(Self::name_size(name));
     }
 
@@ -363,13 +363,13 @@ impl Session {
     }
 
     /// Whether it may only change its subscriptions.
-    pub fn in_subscriber_mode(&self) -> bool {
+    pub(crate) fn in_subscriber_mode(&self) -> bool {
         self.outbox.protocol() == Protocol::Resp2 && !self.subscriptions.is_empty()
     }
 
     /// Resets it to the state after connecting (RESET). This does not include subscriptions and
     /// watched keys, which [`Server::forget`](super::Server::forget) ends.
-    pub fn reset(&mut self, authenticated: bool) {
+    pub(crate) fn reset(&mut self, authenticated: bool) {
         self.name.clear();
         self.db = 0;
         self.authenticated = authenticated;
@@ -390,12 +390,12 @@ impl Session {
     }
 
     /// Whether the client runs on the host of the server.
-    pub fn is_local(&self) -> bool {
+    pub(crate) fn is_local(&self) -> bool {
         self.is_unix || self.peer.parse().is_ok_and(|peer: SocketAddr| is_localhost(peer.ip()))
     }
 
     /// Its line in CLIENT LIST (networking.c `catClientInfoString`), without the line end.
-    pub fn describe(&self, now_ms: i64) -> String {
+    pub(crate) fn describe(&self, now_ms: i64) -> String {
         let marks = [
             ('O', self.monitor),
             ('S', self.replica.is_some()),

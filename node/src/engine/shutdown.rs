@@ -16,7 +16,7 @@ use crate::replication::{fail_over_before_shutdown, leave_view, let_replicas_cat
 
 /// How the server is to end.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct ShutdownRules {
+pub(crate) struct ShutdownRules {
     /// The data is saved, also without save points.
     pub save: bool,
     /// The data is not saved.
@@ -30,7 +30,7 @@ pub struct ShutdownRules {
 impl ShutdownRules {
     /// Reads an option of SHUTDOWN or `shutdown-on-sigterm`. Returns false if there is no such
     /// option.
-    pub fn add(&mut self, word: &[u8]) -> bool {
+    pub(crate) fn add(&mut self, word: &[u8]) -> bool {
         let rule = match word.to_ascii_lowercase().as_slice() {
             b"save" => &mut self.save,
             b"nosave" => &mut self.nosave,
@@ -64,7 +64,7 @@ impl ClusterShutdown {
 
 impl Control {
     /// Asks for the end of the server.
-    pub fn shut_down(&mut self, rules: ShutdownRules) {
+    pub(crate) fn shut_down(&mut self, rules: ShutdownRules) {
         self.shut_down_node(rules, ClusterShutdown::default());
     }
 

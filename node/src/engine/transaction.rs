@@ -9,7 +9,7 @@ use crate::resp::{Args, OwnedArgs, Reply};
 
 /// Commands queued since MULTI.
 #[derive(Debug, Default)]
-pub struct Transaction {
+pub(crate) struct Transaction {
     /// The commands with their arguments, in order.
     pub queue: Vec<(&'static Command, OwnedArgs)>,
     /// A command was refused while queuing: EXEC will abort.
@@ -51,7 +51,7 @@ pub(super) fn enqueue(session: &mut Session, reply: &mut Reply, command: &'stati
 
 impl Call<'_> {
     /// Watches a key for the client's next transaction.
-    pub fn watch(&mut self, key: &[u8]) {
+    pub(crate) fn watch(&mut self, key: &[u8]) {
         let session = &mut self.control.clients[self.client];
         let (now, number) = (self.data.now_ms, self.data.selected);
         let Entry::Vacant(new) = session.watching.entry((number, key.into())) else { return };
@@ -61,13 +61,13 @@ impl Call<'_> {
     }
 
     /// Ends all watches of the client.
-    pub fn unwatch(&mut self) {
+    pub(crate) fn unwatch(&mut self) {
         let client = self.client;
         self.server().unwatch(client);
     }
 
     /// Returns whether all watched keys are unchanged. A deleted or expired key counts as changed.
-    pub fn is_as_watched(&self) -> bool {
+    pub(crate) fn is_as_watched(&self) -> bool {
         let (data, session) = (&*self.data, self.session());
         session.watching.iter().all(|((db, key), watch)| {
             let Some(db) = data.dbs.get(*db) else { return false };
@@ -76,7 +76,7 @@ impl Call<'_> {
     }
 
     /// Runs the commands of a transaction, and writes their replies.
-    pub fn run_queued(&mut self, transaction: &Transaction) {
+    pub(crate) fn run_queued(&mut self, transaction: &Transaction) {
         self.reply.array(transaction.queue.len());
         self.control.scripts.transaction = Some(self.control.propagation.mark());
         self.session_mut().in_exec = true;
@@ -106,7 +106,7 @@ impl Call<'_> {
 
 impl Server<'_> {
     /// Ends all watches of a client.
-    pub fn unwatch(&mut self, client: Place) {
+    pub(crate) fn unwatch(&mut self, client: Place) {
         let session = &mut self.control.clients[client];
         for (db, key) in std::mem::take(&mut session.watching).into_keys() {
             session.drop_name(&key);

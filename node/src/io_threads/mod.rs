@@ -54,11 +54,11 @@ mod sync {
 const ROOM: usize = 16 * 1024;
 
 /// How many descriptors each further thread needs for itself.
-pub const DESCRIPTORS: u64 = 4;
+pub(crate) const DESCRIPTORS: u64 = 4;
 
 /// The threads besides the one that runs commands. By default there are none.
 #[derive(Debug, Default)]
-pub struct IoThreads {
+pub(crate) struct IoThreads {
     threads: Vec<IoThread>,
     /// The thread that gets the next client.
     next: usize,
@@ -76,7 +76,7 @@ struct IoThread {
 impl IoThreads {
     /// Starts this number of threads. They report to `garbage` how much memory they take. This must
     /// be called on the thread that runs commands, inside a `LocalSet`.
-    pub fn start(count: usize, garbage: &Arc<Garbage>) -> io::Result<Self> {
+    pub(crate) fn start(count: usize, garbage: &Arc<Garbage>) -> io::Result<Self> {
         let mut io_threads = Self::default();
         for number in 1..=count {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
@@ -97,18 +97,13 @@ impl IoThreads {
         Ok(io_threads)
     }
 
-    /// Returns how many threads there are.
-    pub fn len(&self) -> usize {
-        self.threads.len()
-    }
-
     /// Whether there are no threads.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.threads.is_empty()
     }
 
     /// Gives a client's socket to one of the threads, if there are any.
-    pub fn adopt(&mut self, socket: TcpStream) -> io::Result<Stream> {
+    pub(crate) fn adopt(&mut self, socket: TcpStream) -> io::Result<Stream> {
         if self.threads.is_empty() {
             return Ok(Stream::Socket(socket));
         }
@@ -138,7 +133,7 @@ impl IoThreads {
 
     /// Ends the threads. All streams must have been dropped. Their last output is still sent, as
     /// far as the sockets take it at once.
-    pub fn finish(self) {
+    pub(crate) fn finish(self) {
         for IoThread { clients, thread, .. } in self.threads {
             drop(clients);
             let _ = thread.join();

@@ -24,7 +24,7 @@ pub enum Stream {
 
 impl Stream {
     /// Reads into `buf`. At the end of the stream it reads nothing.
-    pub fn poll_read(&mut self, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+    pub(crate) fn poll_read(&mut self, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         match self {
             Self::Socket(socket) => Pin::new(socket).poll_read(cx, buf),
             Self::Remote(remote) => remote.poll_read(cx, buf).map(Ok),
@@ -60,7 +60,7 @@ impl Stream {
     }
 
     /// Writes some of `bytes` and returns how many. Returns 0 if the client is gone.
-    pub fn poll_write(&mut self, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+    pub(crate) fn poll_write(&mut self, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         match self {
             Self::Socket(socket) => Pin::new(socket).poll_write(cx, bytes),
             Self::Remote(remote) => remote.poll_write(cx, bytes).map(Ok),
@@ -68,7 +68,7 @@ impl Stream {
     }
 
     /// Writes some of `bytes` if that is possible without the task of the client.
-    pub fn try_write(&self, bytes: &[u8]) -> io::Result<usize> {
+    pub(crate) fn try_write(&self, bytes: &[u8]) -> io::Result<usize> {
         match self {
             Self::Socket(socket) => socket.try_write(bytes),
             Self::Remote(_) => Err(io::ErrorKind::WouldBlock.into()),
@@ -104,7 +104,7 @@ impl Stream {
 
     /// Sets whether small pieces are sent at once (TCP_NODELAY). This has no effect on a socket of
     /// another thread.
-    pub fn set_nodelay(&self, on: bool) {
+    pub(crate) fn set_nodelay(&self, on: bool) {
         if let Self::Socket(socket) = self {
             // If this fails, it only costs a little time.
             let _ = socket.set_nodelay(on);
@@ -112,7 +112,7 @@ impl Stream {
     }
 
     /// Waits until the system has taken all bytes that were written.
-    pub fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+    pub(crate) fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         match self {
             Self::Socket(_) => Poll::Ready(()),
             Self::Remote(remote) => remote.replies.poll_done(cx),

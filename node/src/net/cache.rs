@@ -13,7 +13,7 @@ const MAX_IDLE: Duration = Duration::from_secs(10);
 
 /// Connections to the targets of earlier MIGRATEs.
 #[derive(Debug, Default)]
-pub struct SocketCache {
+pub(crate) struct SocketCache {
     sockets: BTreeMap<(String, u16), CachedSocket>,
 }
 
@@ -32,17 +32,12 @@ pub(crate) struct CachedSocket {
 
 impl SocketCache {
     /// Returns the number of connections.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.sockets.len()
     }
 
-    /// Returns whether there are no connections.
-    pub fn is_empty(&self) -> bool {
-        self.sockets.is_empty()
-    }
-
     /// Closes the connections that have not been used for a long time.
-    pub fn drop_idle(&mut self) {
+    pub(crate) fn drop_idle(&mut self) {
         self.sockets.retain(|_, s| s.used.elapsed() <= MAX_IDLE);
     }
 

@@ -12,7 +12,7 @@ use tokio::net::UnixListener;
 use super::{NewSocket, PortListener};
 
 /// Returns the addresses of a `bind` directive, and whether each may be missing (a `-` before it).
-pub fn bind_names(bind: &str) -> Vec<(&str, bool)> {
+pub(crate) fn bind_names(bind: &str) -> Vec<(&str, bool)> {
     bind.split_ascii_whitespace()
         .map(|word| word.strip_prefix('-').map_or((word, false), |rest| (rest, true)))
         .collect()
@@ -20,7 +20,7 @@ pub fn bind_names(bind: &str) -> Vec<(&str, bool)> {
 
 /// Listens on a name of a `bind` directive: an address, a host, `*` (all of IPv4) or `::*` (all of
 /// IPv6). Port 0 lets the system choose. Must be called inside a runtime.
-pub fn bind_listener(name: &str, port: u16, backlog: i32) -> io::Result<PortListener> {
+pub(crate) fn bind_listener(name: &str, port: u16, backlog: i32) -> io::Result<PortListener> {
     let ip = match name {
         "*" => IpAddr::V4(Ipv4Addr::UNSPECIFIED),
         "::*" => IpAddr::V6(Ipv6Addr::UNSPECIFIED),

@@ -21,12 +21,12 @@ use socket2::{SockRef, TcpKeepalive};
 
 pub use blocking::BlockingConnection;
 pub(crate) use cache::CachedSocket;
-pub use cache::SocketCache;
+pub(crate) use cache::SocketCache;
 pub(crate) use client::{Client, Found, Login, line};
 pub(crate) use connection::{Connection, handshake, polled};
 pub(crate) use dial::Dialer;
 pub(crate) use listen::{Listener, SocketFile, accept_now, bind_unix};
-pub use listen::{bind_listener, bind_names};
+pub(crate) use listen::{bind_listener, bind_names};
 pub(crate) use ring::Ring;
 
 /// A socket that was accepted, and is not a [`Connection`] yet.

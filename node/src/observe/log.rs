@@ -24,7 +24,7 @@ pub enum Level {
 
 impl Level {
     /// The level of this name, as `loglevel` has it.
-    pub fn named(name: &str) -> Self {
+    pub(crate) fn named(name: &str) -> Self {
         match name {
             "debug" => Self::Debug,
             "verbose" => Self::Verbose,
@@ -82,11 +82,6 @@ impl Log {
         Ok(Self { level: Cell::new(Some(level)), file, role: Cell::new('M') })
     }
 
-    /// Leaves out lines below `level` from now on.
-    pub fn set_level(&self, level: Level) {
-        self.level.set(Some(level));
-    }
-
     /// Sets the level by a value of `loglevel`, which may be `nothing`.
     pub(crate) fn set_named_level(&self, name: &str) {
         self.level.set((name != "nothing").then(|| Level::named(name)));
@@ -98,12 +93,12 @@ impl Log {
     }
 
     /// Writes a line that an operator has to know.
-    pub fn warning(&self, text: &str) {
+    pub(crate) fn warning(&self, text: &str) {
         self.line(Level::Warning, text);
     }
 
     /// Writes a line of any level. If the disk is full, the line is lost and the server continues.
-    pub fn line(&self, level: Level, text: &str) {
+    pub(crate) fn line(&self, level: Level, text: &str) {
         if self.level.get().is_none_or(|lowest| level < lowest) {
             return;
         }

@@ -111,7 +111,7 @@ const MAX_CODES: usize = 128;
 
 impl Stats {
     /// Counts an error reply. One without a code has been counted already.
-    pub fn failed(&mut self, code: Box<str>) {
+    pub(crate) fn failed(&mut self, code: Box<str>) {
         if code.is_empty() {
             return;
         }
@@ -178,19 +178,19 @@ impl Times {
     }
 
     /// Adds a time.
-    pub fn add(&mut self, ns: u64) {
+    pub(crate) fn add(&mut self, ns: u64) {
         let count = &mut self.counts[Self::bucket(ns)];
         *count = count.saturating_add(1);
         self.total += 1;
     }
 
     /// Returns the number of times.
-    pub fn total(&self) -> u64 {
+    pub(crate) fn total(&self) -> u64 {
         self.total
     }
 
     /// Returns the time within which this percentage of all runs was done, in microseconds.
-    pub fn percentile(&self, percent: f64) -> f64 {
+    pub(crate) fn percentile(&self, percent: f64) -> f64 {
         let wanted = ((percent / 100.0 * self.total as f64 + 0.5) as u64).clamp(1, self.total.max(1));
         let mut seen = 0;
         for (bucket, &count) in self.counts.iter().enumerate() {
@@ -204,7 +204,7 @@ impl Times {
 
     /// Returns how many times are at most as long as each power of two in microseconds. The list
     /// begins with the first power that covers any, and ends with the first that covers all.
-    pub fn cumulative(&self) -> Vec<(u64, u64)> {
+    pub(crate) fn cumulative(&self) -> Vec<(u64, u64)> {
         let mut result = Vec::new();
         let (mut seen, mut next) = (0, 0);
         let mut limit = 1024u64;
@@ -229,7 +229,7 @@ impl Times {
 
 /// How fast counters grow, averaged over the last samples.
 #[derive(Clone, Debug, Default)]
-pub struct Rates {
+pub(crate) struct Rates {
     samples: VecDeque<[f64; 5]>,
     last: [u64; 5],
     at_ms: i64,
@@ -264,7 +264,7 @@ impl Rates {
 
 /// A command that took long.
 #[derive(Clone, Debug)]
-pub struct Slow {
+pub(crate) struct Slow {
     /// Its number. The numbers increase.
     pub id: u64,
     /// When it ran, as Unix time in seconds.
@@ -281,7 +281,7 @@ pub struct Slow {
 
 /// The slow log.
 #[derive(Debug, Default)]
-pub struct SlowLog {
+pub(crate) struct SlowLog {
     /// The entries, the newest first.
     pub entries: VecDeque<Slow>,
     next: u64,
@@ -289,7 +289,7 @@ pub struct SlowLog {
 
 impl SlowLog {
     /// Adds an entry and gives it its id. The oldest entries beyond `most` are dropped.
-    pub fn add(&mut self, mut entry: Slow, most: usize) {
+    pub(crate) fn add(&mut self, mut entry: Slow, most: usize) {
         entry.id = self.next;
         self.next += 1;
         self.entries.push_front(entry);
@@ -299,13 +299,13 @@ impl SlowLog {
 
 /// What the latency monitor has noted (latency.c).
 #[derive(Debug, Default)]
-pub struct Latency {
+pub(crate) struct Latency {
     events: BTreeMap<&'static str, Event>,
 }
 
 /// The spikes of one kind of event.
 #[derive(Clone, Debug, Default)]
-pub struct Event {
+pub(crate) struct Event {
     /// The last spikes, the oldest first: the Unix time in seconds, and the length in milliseconds.
     pub samples: VecDeque<(i64, u64)>,
     /// The length of the longest spike, in milliseconds.
@@ -317,7 +317,7 @@ const SAMPLES: usize = 160;
 
 impl Latency {
     /// Adds a spike. Only the longest spike of each second is kept.
-    pub fn add(&mut self, event: &'static str, time: i64, ms: u64) {
+    pub(crate) fn add(&mut self, event: &'static str, time: i64, ms: u64) {
         let event = self.events.entry(event).or_default();
         event.most = event.most.max(ms);
         match event.samples.back_mut() {
@@ -332,17 +332,17 @@ impl Latency {
     }
 
     /// All events by name.
-    pub fn events(&self) -> impl ExactSizeIterator<Item = (&'static str, &Event)> {
+    pub(crate) fn events(&self) -> impl ExactSizeIterator<Item = (&'static str, &Event)> {
         self.events.iter().map(|(name, event)| (*name, event))
     }
 
     /// One event.
-    pub fn event(&self, name: &[u8]) -> Option<&Event> {
+    pub(crate) fn event(&self, name: &[u8]) -> Option<&Event> {
         self.events.iter().find(|(known, _)| known.as_bytes().eq_ignore_ascii_case(name)).map(|(_, e)| e)
     }
 
     /// Forgets an event, or all events. Returns how many were forgotten.
-    pub fn reset(&mut self, name: Option<&[u8]>) -> usize {
+    pub(crate) fn reset(&mut self, name: Option<&[u8]>) -> usize {
         let before = self.events.len();
         match name {
             None => self.events.clear(),

@@ -82,12 +82,12 @@ impl Dump {
 
     /// Returns how many bytes wait in memory: those that are ready and not taken yet, and those that
     /// were copied early.
-    pub fn ready(&self) -> usize {
+    pub(crate) fn ready(&self) -> usize {
         lock(&self.output).held()
     }
 
     /// Whether more bytes were ready than may wait. The rest of the dump is lost then.
-    pub fn is_cut(&self) -> bool {
+    pub(crate) fn is_cut(&self) -> bool {
         lock(&self.output).cut
     }
 
@@ -98,7 +98,7 @@ impl Dump {
 
     /// Returns how many keys are in the pieces that were taken. Keys that were written early count
     /// for the next piece, so they do not shorten the breaks of `rdb-key-save-delay`.
-    pub fn taken_keys(&self) -> u64 {
+    pub(crate) fn taken_keys(&self) -> u64 {
         lock(&self.output).taken_keys
     }
 
@@ -115,7 +115,7 @@ impl Dump {
 
     /// Makes the pieces short if a break of this length has to follow each key. So INFO shows steady
     /// progress.
-    pub fn expect_breaks(&self, delay: Duration) {
+    pub(crate) fn expect_breaks(&self, delay: Duration) {
         const BREAK: Duration = Duration::from_millis(10);
         if !delay.is_zero() {
             self.limit_keys(u64::try_from(BREAK.as_nanos() / delay.as_nanos()).unwrap_or(u64::MAX));
@@ -124,14 +124,9 @@ impl Dump {
 
     /// Notes that `untaken` bytes of earlier pieces are still in memory. Together with the ready
     /// bytes there may be `most` bytes.
-    pub fn bound(&self, untaken: usize, most: usize) {
+    pub(crate) fn bound(&self, untaken: usize, most: usize) {
         let mut output = lock(&self.output);
         (output.untaken, output.most) = (untaken, most);
-    }
-
-    /// Notes how many bytes of earlier pieces are still in memory.
-    pub fn taken(&self, untaken: usize) {
-        lock(&self.output).untaken = untaken;
     }
 }
 

@@ -39,13 +39,13 @@ pub struct Loading {
 impl Control {
     /// Notes that loading begins. Until it ends, only commands that may run while data is loaded
     /// are accepted. `total_bytes` is the size of all files.
-    pub fn begin_loading(&mut self, total_bytes: u64) {
+    pub(crate) fn begin_loading(&mut self, total_bytes: u64) {
         let started_unix = unix_micros() / 1_000_000;
         self.loading = Some(Loading { started_unix, total_bytes, ..Loading::default() });
     }
 
     /// Notes that the data is loaded. All commands run again.
-    pub fn end_loading(&mut self) {
+    pub(crate) fn end_loading(&mut self) {
         self.loading = None;
     }
 }
@@ -53,7 +53,11 @@ impl Control {
 /// Loads an RDB file from a reader that has just been opened. Other tasks run in between. The bytes
 /// after the file stay in the reader and in [`RdbLoad::rest`]. The error says why the file cannot
 /// be loaded; some of its keys may be in the databases then.
-pub async fn load_rdb(shared: &Shared, file: &mut FileReader, rules: LoadRules) -> Result<RdbLoad, String> {
+pub(crate) async fn load_rdb(
+    shared: &Shared,
+    file: &mut FileReader,
+    rules: LoadRules,
+) -> Result<RdbLoad, String> {
     let mut load = RdbLoad::new(&shared.borrow_mut().server(), rules);
     loop {
         let step = {

@@ -23,7 +23,7 @@ mod sealing;
 pub(crate) mod version;
 mod writing;
 
-pub use appending::Aof;
+pub(crate) use appending::Aof;
 pub(crate) use appending::{
     Requests, RewriteOutcome, convert_files, load_aof, load_aof_parts, write_gathered,
 };
@@ -31,15 +31,17 @@ pub(crate) use barrier::{Barrier, DataFiles, Waiter};
 pub(crate) use dump::RawStep;
 pub use dump::{Dump, DumpStep};
 pub(crate) use journal::{Journals, load_found_journals, load_journals};
+pub use loading::Loading;
+pub(crate) use loading::load_rdb;
 pub(crate) use loading::{LOADING, load_at_start};
-pub use loading::{Loading, load_rdb};
 pub(crate) use locks::{InUse, NameLocks};
-pub use rdb_load::{LoadRules, LoadStep, Loaded, RdbLoad, StreamPosition};
-pub use reading::FileReader;
+pub(crate) use rdb_load::StreamPosition;
+pub use rdb_load::{LoadRules, LoadStep, Loaded, RdbLoad};
+pub(crate) use reading::FileReader;
 pub(crate) use reload::ReloadRules;
-pub use saving::{SaveReport, Saves};
+pub(crate) use saving::Saves;
 pub(crate) use sealing::Sealing;
-pub use writing::{FileWriter, Replacement, WriteError};
+pub(crate) use writing::{FileWriter, Replacement, WriteError};
 
 use crate::data::{Garbage, ValueRef};
 use crate::memory;
@@ -54,19 +56,19 @@ pub fn requests_for_key(key: &[u8], value: ValueRef<'_>, expiry: Option<i64>) ->
 
 /// Reports to the main thread how much memory another thread has allocated and freed.
 #[derive(Debug)]
-pub struct Account<'g> {
+pub(crate) struct Account<'g> {
     garbage: &'g Garbage,
     reported: isize,
 }
 
 impl<'g> Account<'g> {
     /// Begins to count the memory of the calling thread.
-    pub fn new(garbage: &'g Garbage) -> Self {
+    pub(crate) fn new(garbage: &'g Garbage) -> Self {
         Self { garbage, reported: memory::balance() }
     }
 
     /// Reports the change since the last call.
-    pub fn report(&mut self) {
+    pub(crate) fn report(&mut self) {
         let now = memory::balance();
         self.garbage.report(now - std::mem::replace(&mut self.reported, now));
     }

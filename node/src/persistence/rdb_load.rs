@@ -44,7 +44,7 @@ pub struct LoadRules {
 
 /// The position in a replication stream to which the data of a file belongs.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StreamPosition {
+pub(crate) struct StreamPosition {
     /// The replication id (`repl-id`).
     pub id: String,
     /// The offset (`repl-offset`).
@@ -274,7 +274,7 @@ impl RdbLoad {
     }
 
     /// What the log says when the file is loaded.
-    pub fn summary(&self) -> String {
+    pub(crate) fn summary(&self) -> String {
         let Loaded { keys, expired } = self.loaded;
         let empty = match self.empty {
             0 => String::new(),
@@ -283,24 +283,19 @@ impl RdbLoad {
         format!("Done loading RDB, keys loaded: {keys}, keys expired: {expired}{empty}.")
     }
 
-    /// What was loaded so far.
-    pub fn loaded(&self) -> Loaded {
-        self.loaded
-    }
-
     /// The position in a stream of replication that the file names, if it does.
-    pub fn position(&self) -> Option<StreamPosition> {
+    pub(crate) fn position(&self) -> Option<StreamPosition> {
         Some(StreamPosition { id: self.id.clone()?, offset: self.offset?, db: self.db? })
     }
 
     /// How many bytes of the file have been loaded.
-    pub fn offset(&self) -> u64 {
+    pub(crate) fn offset(&self) -> u64 {
         self.reader.offset()
     }
 
     /// Returns the bytes after the end of the RDB file. An old append-only file may begin with an
     /// RDB file, and requests follow it.
-    pub fn rest(&self) -> &[u8] {
+    pub(crate) fn rest(&self) -> &[u8] {
         self.reader.rest()
     }
 }
@@ -316,13 +311,6 @@ pub(crate) fn delay(micros: i64) -> Duration {
 }
 
 impl Server<'_> {
-    /// Adds an item of an RDB file to the data set. Expired keys are left out, unless the
-    /// databases keep them: a master or an append-only file then says when they are deleted. The
-    /// error says why the file does not fit this server.
-    pub fn load(&mut self, item: Item, loaded: &mut Loaded) -> Result<(), String> {
-        self.load_item(item, loaded, LoadRules::default())
-    }
-
     fn load_item(&mut self, item: Item, loaded: &mut Loaded, rules: LoadRules) -> Result<(), String> {
         if let Item::Library { text } = &item
             && !rules.only_checks

@@ -17,14 +17,14 @@ const AHEAD: usize = 4;
 
 /// A file that a thread reads piece by piece, a little ahead of its user.
 #[derive(Debug)]
-pub struct FileReader {
+pub(crate) struct FileReader {
     pieces: Receiver<io::Result<Vec<u8>>>,
     len: u64,
 }
 
 impl FileReader {
     /// Opens a file and begins to read it. The thread reports its use of memory to `accounts`.
-    pub fn open(path: &Path, accounts: &Arc<Garbage>) -> io::Result<Self> {
+    pub(crate) fn open(path: &Path, accounts: &Arc<Garbage>) -> io::Result<Self> {
         let file = File::open(path)?;
         let about = file.metadata()?;
         if about.is_dir() {
@@ -37,17 +37,12 @@ impl FileReader {
     }
 
     /// The size of the file when it was opened, in bytes.
-    pub fn len(&self) -> u64 {
+    pub(crate) fn len(&self) -> u64 {
         self.len
     }
 
-    /// Whether the file was empty when it was opened.
-    pub fn is_empty(&self) -> bool {
-        self.len == 0
-    }
-
     /// Returns the next piece, or `None` at the end of the file.
-    pub async fn next(&mut self) -> io::Result<Option<Vec<u8>>> {
+    pub(crate) async fn next(&mut self) -> io::Result<Option<Vec<u8>>> {
         self.pieces.recv().await.transpose()
     }
 }

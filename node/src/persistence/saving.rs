@@ -35,7 +35,7 @@ const RETRY_SECONDS: i64 = 5;
 
 /// The running save, and the results of earlier ones.
 #[derive(Debug)]
-pub struct Saves {
+pub(crate) struct Saves {
     running: Option<Running>,
     /// Whether BGSAVE has to begin as soon as possible.
     scheduled: bool,
@@ -125,7 +125,7 @@ struct Running {
 
 /// What INFO shows of saves.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct SaveReport {
+pub(crate) struct SaveReport {
     /// Whether a save is under way.
     pub is_running: bool,
     /// How many seconds the running save has taken.
@@ -167,12 +167,12 @@ fn save_points(value: &[u8]) -> Vec<(i64, u64)> {
 
 impl Control {
     /// Whether the directive `save` names any save points.
-    pub fn has_save_points(&self) -> bool {
+    pub(crate) fn has_save_points(&self) -> bool {
         !save_points(self.config.bytes(key::SAVE)).is_empty()
     }
 
     /// Whether a save is under way.
-    pub fn is_saving(&self) -> bool {
+    pub(crate) fn is_saving(&self) -> bool {
         self.saves.running.is_some()
     }
 
@@ -219,7 +219,7 @@ impl Control {
     }
 
     /// Returns what INFO shows of saves. `changes` is the number of changes in all databases.
-    pub fn save_report(&self, changes: u64) -> SaveReport {
+    pub(crate) fn save_report(&self, changes: u64) -> SaveReport {
         let saves = &self.saves;
         let running = saves.running.as_ref();
         SaveReport {

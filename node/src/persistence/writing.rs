@@ -22,7 +22,7 @@ const BETWEEN_SYNCS: usize = 4 * 1024 * 1024;
 
 /// What is written, and how.
 #[derive(Clone, Debug)]
-pub struct Replacement {
+pub(crate) struct Replacement {
     /// The file that is written first.
     pub temporary: PathBuf,
     /// The file whose place it takes.
@@ -35,7 +35,7 @@ pub struct Replacement {
 
 /// Why a file was not written.
 #[derive(Debug)]
-pub struct WriteError {
+pub(crate) struct WriteError {
     /// The step that failed, with the word of Redis's log.
     pub step: &'static str,
     /// The error of the system.
@@ -63,7 +63,7 @@ enum Order {
 /// A handle on a thread that writes a file. If all handles are dropped before
 /// [`FileWriter::finish`], the old file stays.
 #[derive(Clone, Debug)]
-pub struct FileWriter {
+pub(crate) struct FileWriter {
     orders: Sender<Order>,
     progress: Arc<Progress>,
     accounts: Arc<Garbage>,
@@ -88,7 +88,7 @@ struct Progress {
 
 impl FileWriter {
     /// Starts the thread, which reports its use of memory to `accounts`.
-    pub fn start(replacement: Replacement, accounts: &Arc<Garbage>) -> io::Result<Self> {
+    pub(crate) fn start(replacement: Replacement, accounts: &Arc<Garbage>) -> io::Result<Self> {
         Self::start_with(replacement, accounts, disk::rename)
     }
 
@@ -123,7 +123,7 @@ impl FileWriter {
 
     /// Gives the thread the next part of the content. If the thread has failed,
     /// [`FileWriter::finish`] says why.
-    pub fn write(&self, bytes: Vec<u8>) {
+    pub(crate) fn write(&self, bytes: Vec<u8>) {
         self.write_piece(bytes.into());
     }
 
@@ -156,7 +156,7 @@ impl FileWriter {
     }
 
     /// How many bytes are not written yet.
-    pub fn unwritten(&self) -> usize {
+    pub(crate) fn unwritten(&self) -> usize {
         self.progress.unwritten.load(Ordering::Relaxed)
     }
 
@@ -172,12 +172,12 @@ impl FileWriter {
     }
 
     /// Whether the thread has ended. Before [`FileWriter::finish`] this means that it has failed.
-    pub fn has_ended(&self) -> bool {
+    pub(crate) fn has_ended(&self) -> bool {
         self.progress.ended.load(Ordering::Acquire)
     }
 
     /// Waits until the thread has written something, or has ended. Only one task may wait.
-    pub async fn progress(&self) {
+    pub(crate) async fn progress(&self) {
         self.progress.changed.notified().await;
     }
 
@@ -193,7 +193,7 @@ impl FileWriter {
     }
 
     /// Brings the content to disk, and replaces the old file.
-    pub async fn finish(&self) -> Result<(), WriteError> {
+    pub(crate) async fn finish(&self) -> Result<(), WriteError> {
         self.begin_to_finish();
         while !self.has_ended() {
             self.progress().await;
@@ -203,7 +203,7 @@ impl FileWriter {
     }
 
     /// Cancels the work. The old file stays, unless it is being replaced at this moment.
-    pub fn cancel(&self) {
+    pub(crate) fn cancel(&self) {
         self.progress.unwanted.store(true, Ordering::Release);
         let _ = self.orders.send(Order::GiveUp);
     }

@@ -103,7 +103,7 @@ impl RdbFile {
     }
 
     /// Adds a library of functions.
-    pub fn library(&mut self, text: &[u8]) {
+    pub(crate) fn library(&mut self, text: &[u8]) {
         self.write(None, |out| out.library(text));
     }
 
@@ -152,7 +152,7 @@ impl RdbFile {
     }
 
     /// Adds a key like [`RdbFile::key`]. Its value follows in parts.
-    pub fn start_value(
+    pub(crate) fn start_value(
         &mut self,
         db: usize,
         key: &[u8],
@@ -165,7 +165,7 @@ impl RdbFile {
     }
 
     /// Adds the next part of the value.
-    pub fn add_part(&mut self, part: ValuePart<'_>) {
+    pub(crate) fn add_part(&mut self, part: ValuePart<'_>) {
         match part {
             ValuePart::Field(field, value) => self.add_field(field, value, None),
             _ => self.write(None, |out| out.part(part)),
@@ -195,7 +195,7 @@ impl RdbFile {
     }
 
     /// Notes that the value is complete.
-    pub fn end_value(&mut self) {
+    pub(crate) fn end_value(&mut self) {
         self.earliest = None;
         if let Some(Later { strings, behind, .. }) = &mut self.later {
             strings.extend(behind.drain(..).map(|it| it.start + self.bytes.len()..it.end + self.bytes.len()));
@@ -204,7 +204,7 @@ impl RdbFile {
     }
 
     /// Returns whether a value is being written in parts.
-    pub fn is_within_value(&self) -> bool {
+    pub(crate) fn is_within_value(&self) -> bool {
         self.behind.is_some()
     }
 
@@ -236,13 +236,13 @@ impl RdbFile {
     }
 
     /// Returns the number of bytes that are ready.
-    pub fn ready(&self) -> usize {
+    pub(crate) fn ready(&self) -> usize {
         self.bytes.len() - self.taken
     }
 
     /// Returns the number of bytes that are in memory. Those behind a value that is being written
     /// are not ready yet.
-    pub fn held(&self) -> usize {
+    pub(crate) fn held(&self) -> usize {
         self.ready() + self.behind.as_ref().map_or(0, Vec::len)
     }
 

@@ -246,7 +246,7 @@ fn open(payload: &[u8]) -> Result<(&[u8], u16), BadPayload> {
 
 /// Names the type of a payload if Redis or Valkey has it and this server lacks it, for example
 /// `an array (type 28)`.
-pub fn lacking_type(payload: &[u8]) -> Option<String> {
+pub(crate) fn lacking_type(payload: &[u8]) -> Option<String> {
     let (value, version) = open(payload).ok()?;
     let (&form, rest) = value.split_first()?;
     let name = support::lacking(form, version).filter(|name| *name != support::UNKNOWN)?;

@@ -30,7 +30,7 @@ pub struct Backlog {
 
 impl Backlog {
     /// Makes an empty backlog for a stream that has reached this position.
-    pub fn new(start: u64) -> Self {
+    pub(crate) fn new(start: u64) -> Self {
         Self { start, end: start, trimmed_at: start, chunks: VecDeque::new() }
     }
 
@@ -40,7 +40,7 @@ impl Backlog {
     }
 
     /// The position after the last byte.
-    pub fn end(&self) -> u64 {
+    pub(crate) fn end(&self) -> u64 {
         self.end
     }
 
@@ -55,13 +55,13 @@ impl Backlog {
     }
 
     /// The memory that it takes, in bytes.
-    pub fn memory(&self) -> usize {
+    pub(crate) fn memory(&self) -> usize {
         let Some((first, last)) = self.chunks.front().zip(self.chunks.back()) else { return 0 };
         (last.0 - first.0) as usize + last.1.capacity() + self.chunks.len() * size_of_val(last)
     }
 
     /// Adds bytes to the end of the stream.
-    pub fn push(&mut self, mut bytes: &[u8]) {
+    pub(crate) fn push(&mut self, mut bytes: &[u8]) {
         while !bytes.is_empty() {
             let chunk = match self.chunks.back_mut() {
                 Some((_, last)) if last.len() < last.capacity() => last,
@@ -109,7 +109,7 @@ impl Backlog {
     }
 
     /// Drops the oldest bytes. At least `keep` bytes stay, and all from position `needed` on.
-    pub fn trim(&mut self, keep: usize, needed: u64) {
+    pub(crate) fn trim(&mut self, keep: usize, needed: u64) {
         let added = self.end - std::mem::replace(&mut self.trimmed_at, self.end);
         let surplus = self.len().saturating_sub(keep.saturating_add(1)) as u64;
         let dropped = surplus.min(needed.saturating_sub(self.start)).min(added + DROPPED_AT_ONCE as u64);

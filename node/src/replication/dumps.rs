@@ -213,7 +213,7 @@ const LOST: &str = "too much of the dump waited, or the keys were exchanged as a
 impl Server<'_> {
     /// Returns the position of the data in the replication stream, as fields of an RDB file.
     /// Without a stream only a cluster node names its place, in a field that Redis ignores.
-    pub fn stream_fields(&mut self) -> Vec<(&'static str, Vec<u8>)> {
+    pub(crate) fn stream_fields(&mut self) -> Vec<(&'static str, Vec<u8>)> {
         // Writes before the file belong to the stream before that position. Only FLUSHALL begins a file
         // within a transaction, which stays whole: its writes may come again, for nothing is left.
         let scripts = &self.control.scripts;

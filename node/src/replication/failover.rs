@@ -31,7 +31,7 @@ impl Failover {
 
 impl super::Replication {
     /// What INFO calls the state of a failover.
-    pub fn failover_state(&self) -> &'static str {
+    pub(crate) fn failover_state(&self) -> &'static str {
         match &self.failover {
             None => "no-failover",
             Some(failover) if failover.in_progress => "failover-in-progress",
@@ -40,7 +40,7 @@ impl super::Replication {
     }
 
     /// Whether a failover is under way.
-    pub fn fails_over(&self) -> bool {
+    pub(crate) fn fails_over(&self) -> bool {
         self.failover.is_some() || self.awaits_successor
     }
 }

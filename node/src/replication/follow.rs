@@ -32,7 +32,7 @@ pub enum Link {
 
 impl Link {
     /// Returns the name that ROLE shows.
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Connect => "connect",
             Self::Connecting => "connecting",
@@ -101,7 +101,7 @@ impl super::Replication {
 
 impl Master {
     /// The offset up to which the stream has been received.
-    pub fn read_offset(&self) -> i64 {
+    pub(crate) fn read_offset(&self) -> i64 {
         i64::try_from(self.read).unwrap_or(i64::MAX)
     }
 }
@@ -130,18 +130,11 @@ impl Control {
 
     /// Returns how long ago this server last received a part of its master's stream, in milliseconds.
     /// `None` means that it has no master, and `i64::MAX` that it has never had its data.
-    pub fn data_age_ms(&self, now_ms: i64) -> Option<i64> {
+    pub(crate) fn data_age_ms(&self, now_ms: i64) -> Option<i64> {
         let master = self.replication.master.as_ref()?;
         let heard =
             if master.link == Link::Connected { Some(master.heard_ms) } else { master.stream_heard_ms };
         Some(heard.map_or(i64::MAX, |heard| (now_ms - heard).max(0)))
-    }
-
-    /// Returns for how long this server has had no connection with its master, in milliseconds.
-    /// `None` means that it has one or has no master, and `i64::MAX` that it has never had one.
-    pub fn link_down_ms(&self, now_ms: i64) -> Option<i64> {
-        let master = self.replication.master.as_ref().filter(|master| master.link != Link::Connected)?;
-        Some(master.down_since_ms.map_or(i64::MAX, |since| (now_ms - since).max(0)))
     }
 }
 

@@ -48,7 +48,7 @@ pub(crate) use leaving::leave_view;
 pub(crate) use lineage::seed;
 pub use repeater::Repeater;
 pub(crate) use replicas::MASTERDOWN;
-pub use replicas::{Replica, Stage};
+pub(crate) use replicas::{Replica, Stage};
 pub(crate) use report::{Report, named_node};
 pub(crate) use shutdown::let_replicas_catch_up;
 pub(crate) use shutdown_failover::fail_over_before_shutdown;
@@ -150,12 +150,6 @@ impl Replication {
         self.backlog.as_ref().map_or(self.position, Backlog::end)
     }
 
-    /// The offset after the last write of a master that this server has. Later bytes of the stream have
-    /// changed no data.
-    pub fn last_write(&self) -> u64 {
-        self.lineage().last_write(self.position())
-    }
-
     /// The part of the stream that is kept.
     pub fn backlog(&self) -> Option<&Backlog> {
         self.backlog.as_ref()
@@ -167,12 +161,12 @@ impl Replication {
     }
 
     /// Whether replicas take a dump.
-    pub fn is_dumping(&self) -> bool {
+    pub(crate) fn is_dumping(&self) -> bool {
         self.dump.is_some()
     }
 
     /// How many keys with an expiry clients have written to this server although it is a replica.
-    pub fn own_expiring(&self) -> usize {
+    pub(crate) fn own_expiring(&self) -> usize {
         self.own_expiring.len()
     }
 
@@ -184,7 +178,7 @@ impl Replication {
     }
 
     /// The clients that are replicas.
-    pub fn replicas(&self) -> &[Place] {
+    pub(crate) fn replicas(&self) -> &[Place] {
         &self.replicas
     }
 
@@ -227,7 +221,7 @@ impl Control {
     }
 
     /// Returns the offset that this node reports to the cluster. It is 0 if its data is not complete.
-    pub fn cluster_offset(&self) -> u64 {
+    pub(crate) fn cluster_offset(&self) -> u64 {
         self.replication.lineage().announced_offset(self.replication.position())
     }
 }

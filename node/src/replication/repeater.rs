@@ -81,7 +81,7 @@ impl Repeater {
     }
 
     /// The client that repeats the requests.
-    pub fn client(&self) -> Place {
+    pub(crate) fn client(&self) -> Place {
         self.client
     }
 

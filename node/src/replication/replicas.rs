@@ -16,7 +16,7 @@ use crate::trace::ShardEvent;
 
 /// The stage of a replica's synchronization.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Stage {
+pub(crate) enum Stage {
     /// It waits for a dump.
     Waiting,
     /// It takes a dump. Writes that follow the dump wait in the backlog.
@@ -27,7 +27,7 @@ pub enum Stage {
 
 impl Stage {
     /// What INFO calls it. Redis has another word for a dump that comes from a file.
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Waiting | Self::TakesDump => "wait_bgsave",
             Self::Online => "online",
@@ -37,7 +37,7 @@ impl Stage {
 
 /// What the server knows of a client that is a replica.
 #[derive(Debug)]
-pub struct Replica {
+pub(crate) struct Replica {
     /// The stage of its synchronization.
     pub stage: Stage,
     /// When it asked for a dump, as Unix time in milliseconds.
@@ -88,7 +88,7 @@ impl Replica {
 
     /// Whether it takes the stream. A client that wants only a dump never does: it finds the end of
     /// the dump only if nothing follows, and it is no copy of later writes.
-    pub fn is_online(&self) -> bool {
+    pub(crate) fn is_online(&self) -> bool {
         self.stage == Stage::Online && !self.only_dump
     }
 
@@ -148,7 +148,7 @@ impl Replication {
 impl Session {
     /// Returns the address and the port at which a replica serves clients. The port is 0 if the
     /// replica has not reported it.
-    pub fn replica_address(&self) -> (String, u16) {
+    pub(crate) fn replica_address(&self) -> (String, u16) {
         let ip = match &self.handshake.ip[..] {
             "" => self
                 .peer
@@ -171,7 +171,7 @@ impl Session {
 
 impl Control {
     /// The sessions of all replicas, in the order in which they came.
-    pub fn replicas(&self) -> impl Iterator<Item = (&Session, &Replica)> {
+    pub(crate) fn replicas(&self) -> impl Iterator<Item = (&Session, &Replica)> {
         let sessions = self.replication.replicas.iter().map(|&place| &self.clients[place]);
         sessions.filter_map(|session| Some((session, session.replica.as_deref()?)))
     }
@@ -186,11 +186,6 @@ impl Control {
                 && now_ms - replica.taken_ms < STALLED_MS
                 && self.replication.waiting_for(replica) > MOST_BYTES.min(self.most_for_replicas() / 2)
         })
-    }
-
-    /// How many replicas have acknowledged an offset.
-    pub fn acknowledgements(&self, offset: i64) -> i64 {
-        self.copies(offset, None).replicas
     }
 
     /// Whether WAIT, or with `files` WAITAOF, need not wait any longer.
@@ -216,7 +211,7 @@ impl Control {
 
     /// Returns how many replicas are not too far behind (`min-replicas-max-lag`), or `None` if no
     /// number is required.
-    pub fn good_replicas(&self, now_ms: i64) -> Option<i64> {
+    pub(crate) fn good_replicas(&self, now_ms: i64) -> Option<i64> {
         let silence = |replica: &Replica| now_ms / 1000 - replica.heard_ms / 1000;
         let gate = &self.commit.gate;
         let counts =

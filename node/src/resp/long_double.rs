@@ -15,7 +15,7 @@ const MIN_EXPONENT: i32 = -16445;
 /// A number with the value `mantissa` times two to the power of `exponent`. The highest bit of the
 /// mantissa is set, unless the number is zero.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct LongDouble {
+pub(crate) struct LongDouble {
     negative: bool,
     mantissa: u64,
     exponent: i32,
@@ -24,11 +24,11 @@ pub struct LongDouble {
 
 impl LongDouble {
     /// Zero.
-    pub const ZERO: Self = Self { negative: false, mantissa: 0, exponent: 0, infinite: false };
+    pub(crate) const ZERO: Self = Self { negative: false, mantissa: 0, exponent: 0, infinite: false };
 
     /// Returns the nearest number of 53 bits. A number that is too large becomes infinite. One that
     /// is too small becomes the smallest normal number, not zero.
-    pub fn to_f64(self) -> f64 {
+    pub(crate) fn to_f64(self) -> f64 {
         let value = match self {
             Self { infinite: true, .. } => f64::INFINITY,
             Self { mantissa: 0, .. } => 0.0,
@@ -45,7 +45,7 @@ impl LongDouble {
 
     /// Parses a number or `inf`, with or without a sign. Returns `None` if the number is
     /// too large or too small.
-    pub fn parse(text: &[u8]) -> Option<Self> {
+    pub(crate) fn parse(text: &[u8]) -> Option<Self> {
         if text.len() > MAX_TEXT {
             return None;
         }
@@ -108,7 +108,7 @@ impl LongDouble {
     }
 
     /// Returns whether the number is finite.
-    pub fn is_finite(self) -> bool {
+    pub(crate) fn is_finite(self) -> bool {
         !self.infinite
     }
 
@@ -164,7 +164,7 @@ impl LongDouble {
     }
 
     /// Returns the number as text with at most 17 digits after the point, without zeros at the end.
-    pub fn to_text(self) -> String {
+    pub(crate) fn to_text(self) -> String {
         const DIGITS: usize = 17;
         let mut digits = if self.exponent >= 0 {
             let mut number = Big::from(self.mantissa);

@@ -2,7 +2,7 @@
 
 /// Parses a decimal 64-bit integer. A plus sign, leading zeros, blanks and numbers out of range are
 /// errors.
-pub fn parse_i64(text: &[u8]) -> Option<i64> {
+pub(crate) fn parse_i64(text: &[u8]) -> Option<i64> {
     let (negative, digits) = match text {
         [b'-', rest @ ..] => (true, rest),
         _ => (false, text),
@@ -26,7 +26,7 @@ pub fn parse_i64(text: &[u8]) -> Option<i64> {
 
 /// Parses a floating point number, or `inf` with or without a sign. NaN, blanks and numbers that
 /// are too large or too small are errors.
-pub fn parse_f64(text: &[u8]) -> Option<f64> {
+pub(crate) fn parse_f64(text: &[u8]) -> Option<f64> {
     let text = std::str::from_utf8(text).ok()?;
     let Ok(value) = text.parse::<f64>() else {
         let exact = Hexadecimal::parse(text.as_bytes())?;
@@ -136,7 +136,7 @@ pub fn double_text(value: f64) -> String {
 
 /// Returns a floating point number as text with at most this number of significant digits, which
 /// are 17 at most (`%.*g`).
-pub fn rounded_text(value: f64, digits: usize) -> String {
+pub(crate) fn rounded_text(value: f64, digits: usize) -> String {
     if value.is_nan() {
         return "nan".into();
     }
@@ -202,7 +202,7 @@ pub(crate) fn shortest_text(value: f64) -> String {
 
 /// Returns a floating point number as text without an exponent, with at most 17 digits after the
 /// point and no zeros at the end (util.c `ld2string`).
-pub fn plain_text(value: f64) -> String {
+pub(crate) fn plain_text(value: f64) -> String {
     let text = format!("{value:.17}");
     let text = text.trim_end_matches('0').trim_end_matches('.');
     if text == "-0" { "0".into() } else { text.into() }
@@ -210,7 +210,7 @@ pub fn plain_text(value: f64) -> String {
 
 /// Converts a floating point number to an integer and drops its fraction. A number that is out of
 /// range becomes the smallest integer, as on x86.
-pub fn to_i64(value: f64) -> i64 {
+pub(crate) fn to_i64(value: f64) -> i64 {
     const END: f64 = (1u64 << 63) as f64;
     if (-END..END).contains(&value) { value as i64 } else { i64::MIN }
 }

@@ -51,18 +51,18 @@ impl Reply {
     }
 
     /// Returns an empty buffer with the limit and the protocol of this one.
-    pub fn another(&self) -> Self {
+    pub(crate) fn another(&self) -> Self {
         Self { limit: self.limit, ..Self::new(self.protocol) }
     }
 
     /// Limits the bytes that wait to be sent. The limit may be exceeded by one part of a reply.
     /// Later parts are lost, and the connection must be closed (see [`Reply::is_cut`]).
-    pub fn set_limit(&mut self, limit: usize) {
+    pub(crate) fn set_limit(&mut self, limit: usize) {
         self.limit = limit;
     }
 
     /// Returns whether a part of a reply was lost because of the limit.
-    pub fn is_cut(&self) -> bool {
+    pub(crate) fn is_cut(&self) -> bool {
         self.cut
     }
 
@@ -72,7 +72,7 @@ impl Reply {
     }
 
     /// Notes that `n` bytes have been sent.
-    pub fn advance(&mut self, n: usize) {
+    pub(crate) fn advance(&mut self, n: usize) {
         if self.sent == 0 {
             self.len_at_first_send = self.buf.len();
         }
@@ -111,42 +111,42 @@ impl Reply {
     }
 
     /// Returns the memory of the buffer in bytes.
-    pub fn capacity(&self) -> usize {
+    pub(crate) fn capacity(&self) -> usize {
         self.buf.capacity()
     }
 
     /// Returns the code of the last error that was written since the last call.
-    pub fn take_failure(&mut self) -> Option<Box<str>> {
+    pub(crate) fn take_failure(&mut self) -> Option<Box<str>> {
         self.failure.take()
     }
 
     /// Notes that the statistics have counted the last error already: [`Reply::take_failure`]
     /// returns an empty code for it.
-    pub fn set_counted(&mut self) {
+    pub(crate) fn set_counted(&mut self) {
         if let Some(code) = &mut self.failure {
             *code = Box::default();
         }
     }
 
     /// Returns the current end of the buffer, for [`Reply::truncate`].
-    pub fn mark(&self) -> usize {
+    pub(crate) fn mark(&self) -> usize {
         self.buf.len()
     }
 
     /// Removes everything that was written since `mark` was taken.
-    pub fn truncate(&mut self, mark: usize) {
+    pub(crate) fn truncate(&mut self, mark: usize) {
         self.buf.truncate(mark);
         self.cut &= self.buf.len() - self.sent > self.limit;
     }
 
     /// Returns everything that was written since `mark` was taken.
-    pub fn since(&self, mark: usize) -> &[u8] {
+    pub(crate) fn since(&self, mark: usize) -> &[u8] {
         &self.buf[mark.min(self.buf.len())..]
     }
 
     /// Writes something in front of everything that was written since `mark` was taken. So the head
     /// of an array can follow its elements, if their number is known only then.
-    pub fn in_front(&mut self, mark: usize, write: impl FnOnce(&mut Self)) {
+    pub(crate) fn in_front(&mut self, mark: usize, write: impl FnOnce(&mut Self)) {
         let end = self.buf.len();
         write(self);
         let written = self.buf.len() - end;
@@ -154,12 +154,12 @@ impl Reply {
     }
 
     /// Writes a status line. `line` must not contain a line end.
-    pub fn status_bytes(&mut self, line: &[u8]) {
+    pub(crate) fn status_bytes(&mut self, line: &[u8]) {
         self.line(b'+', line);
     }
 
     /// Writes bytes that are already encoded.
-    pub fn raw(&mut self, bytes: &[u8]) {
+    pub(crate) fn raw(&mut self, bytes: &[u8]) {
         if self.has_room() {
             self.buf.extend_from_slice(bytes);
         }
@@ -177,19 +177,19 @@ impl Reply {
     }
 
     /// Writes `+OK`.
-    pub fn ok(&mut self) {
+    pub(crate) fn ok(&mut self) {
         self.raw(b"+OK\r\n");
     }
 
     /// Writes a status line.
-    pub fn status(&mut self, text: &str) {
+    pub(crate) fn status(&mut self, text: &str) {
         self.line(b'+', text.as_bytes());
     }
 
     /// Writes an error line. If `text` starts with `-`, its code follows (`-WRONGTYPE ...`).
     /// Otherwise the line gets the code `ERR`, as in Redis. Line ends in `text` become blanks,
     /// because it may quote a client.
-    pub fn error(&mut self, text: impl AsRef<[u8]>) {
+    pub(crate) fn error(&mut self, text: impl AsRef<[u8]>) {
         let text = text.as_ref();
         if !text.starts_with(b"-") {
             self.raw(b"-ERR ");
@@ -205,7 +205,7 @@ impl Reply {
     }
 
     /// Writes an integer.
-    pub fn int(&mut self, n: i64) {
+    pub(crate) fn int(&mut self, n: i64) {
         self.header(b':', n);
     }
 
@@ -226,12 +226,12 @@ impl Reply {
     }
 
     /// Writes an integer as a bulk string.
-    pub fn bulk_int(&mut self, n: i64) {
+    pub(crate) fn bulk_int(&mut self, n: i64) {
         self.bulk(itoa::Buffer::new().format(n));
     }
 
     /// Writes a null value.
-    pub fn null(&mut self) {
+    pub(crate) fn null(&mut self) {
         match self.protocol {
             Protocol::Resp2 => self.raw(b"$-1\r\n"),
             Protocol::Resp3 => self.raw(b"_\r\n"),
@@ -239,7 +239,7 @@ impl Reply {
     }
 
     /// Writes a null array, which EXEC answers if the transaction was not run.
-    pub fn null_array(&mut self) {
+    pub(crate) fn null_array(&mut self) {
         match self.protocol {
             Protocol::Resp2 => self.raw(b"*-1\r\n"),
             Protocol::Resp3 => self.raw(b"_\r\n"),
@@ -252,7 +252,7 @@ impl Reply {
     }
 
     /// Writes the head of a map of `n` pairs. RESP2 has an array of twice this length instead.
-    pub fn map(&mut self, n: usize) {
+    pub(crate) fn map(&mut self, n: usize) {
         match self.protocol {
             Protocol::Resp2 => self.header(b'*', 2 * n as i64),
             Protocol::Resp3 => self.header(b'%', n as i64),
@@ -260,7 +260,7 @@ impl Reply {
     }
 
     /// Writes the head of a set of `n` elements. RESP2 has an array instead.
-    pub fn set(&mut self, n: usize) {
+    pub(crate) fn set(&mut self, n: usize) {
         match self.protocol {
             Protocol::Resp2 => self.header(b'*', n as i64),
             Protocol::Resp3 => self.header(b'~', n as i64),
@@ -268,7 +268,7 @@ impl Reply {
     }
 
     /// Writes the head of a push message of `n` elements. RESP2 has an array instead.
-    pub fn push(&mut self, n: usize) {
+    pub(crate) fn push(&mut self, n: usize) {
         match self.protocol {
             Protocol::Resp2 => self.header(b'*', n as i64),
             Protocol::Resp3 => self.header(b'>', n as i64),
@@ -276,7 +276,7 @@ impl Reply {
     }
 
     /// Writes a boolean. RESP2 has the integers 1 and 0 instead.
-    pub fn boolean(&mut self, value: bool) {
+    pub(crate) fn boolean(&mut self, value: bool) {
         match (self.protocol, value) {
             (Protocol::Resp2, _) => self.int(i64::from(value)),
             (Protocol::Resp3, true) => self.raw(b"#t\r\n"),
@@ -290,7 +290,7 @@ impl Reply {
     }
 
     /// Writes a floating point number without an exponent. RESP2 has a bulk string instead.
-    pub fn plain_double(&mut self, value: f64) {
+    pub(crate) fn plain_double(&mut self, value: f64) {
         self.double_as(super::plain_text(value));
     }
 
@@ -304,7 +304,7 @@ impl Reply {
     }
 
     /// Writes an integer of any size. RESP2 has a bulk string instead.
-    pub fn big_number(&mut self, digits: &[u8]) {
+    pub(crate) fn big_number(&mut self, digits: &[u8]) {
         match self.protocol {
             Protocol::Resp2 => self.bulk(digits),
             Protocol::Resp3 => self.line(b'(', digits),
@@ -313,12 +313,12 @@ impl Reply {
 
     /// Writes a verbatim string of the format `txt`, which is text for people. RESP2 has a bulk
     /// string instead.
-    pub fn verbatim(&mut self, text: impl AsRef<[u8]>) {
+    pub(crate) fn verbatim(&mut self, text: impl AsRef<[u8]>) {
         self.verbatim_as(b"txt", text);
     }
 
     /// Writes a verbatim string. The name of its format has three letters.
-    pub fn verbatim_as(&mut self, format: &[u8], text: impl AsRef<[u8]>) {
+    pub(crate) fn verbatim_as(&mut self, format: &[u8], text: impl AsRef<[u8]>) {
         let text = text.as_ref();
         match self.protocol {
             Protocol::Resp2 => self.bulk(text),

@@ -152,7 +152,7 @@ impl OwnedArgs {
     }
 
     /// Returns the memory of the arguments in bytes.
-    pub fn size(&self) -> usize {
+    pub(crate) fn size(&self) -> usize {
         self.bytes.capacity() + self.ranges.capacity() * size_of::<Range<usize>>()
     }
 }
@@ -322,7 +322,7 @@ impl Parser {
     }
 
     /// Returns the smallest length in bytes that the current request can have.
-    pub fn wanted(&self) -> usize {
+    pub(crate) fn wanted(&self) -> usize {
         self.pos + self.bulk.map_or(0, |len| len + 2)
     }
 
@@ -460,7 +460,7 @@ pub(crate) fn write_word(out: &mut Vec<u8>, word: &[u8]) {
 /// Returns the first argument of each command in `input`, which is the key for most commands.
 /// `input` begins with a request. The iterator ends at the first request that is incomplete or not
 /// an array.
-pub fn keys_ahead(mut input: &[u8]) -> impl Iterator<Item = &[u8]> {
+pub(crate) fn keys_ahead(mut input: &[u8]) -> impl Iterator<Item = &[u8]> {
     #[inline(always)]
     fn length(input: &[u8], mark: u8) -> Option<(usize, &[u8])> {
         let line = input.strip_prefix(&[mark])?;

@@ -94,7 +94,7 @@ impl Finding {
     }
 
     /// Returns the different remedies of its cases.
-    pub fn remedies(&self) -> Vec<&Remedy> {
+    pub(crate) fn remedies(&self) -> Vec<&Remedy> {
         Vec::from_iter(BTreeSet::from_iter(self.details.iter().filter_map(|it| it.remedy.as_deref())))
     }
 
@@ -237,11 +237,6 @@ impl Report {
             keys: survey.masters().filter_map(|m| facts.get(&m.id)?.keys).fold(0, usize::saturating_add),
             findings: kinds().into_iter().filter_map(finding).collect(),
         }
-    }
-
-    /// Leaves out findings of these kinds.
-    pub fn ignore(&mut self, kinds: &[Kind]) {
-        self.findings.retain(|f| !kinds.iter().any(|kind| kind.about().name == f.kind));
     }
 }
 

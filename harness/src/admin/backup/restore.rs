@@ -51,7 +51,7 @@ pub struct RestoreOptions {
 /// # Errors
 /// Before any change: when a file is missing or damaged, or the cluster has other keys or cannot hold
 /// these. Later: when a node fails, or does not have the keys in the end. Also with a
-/// [`doubt`](crate::admin::manager::doubt) if the files may have further data, or a check could not be made.
+/// `doubt` if the files may have further data, or a check could not be made.
 pub fn restore(
     console: &mut dyn Console,
     entry: &str,

@@ -19,7 +19,7 @@ use crate::admin::reshard::Access;
 
 /// What is wrong with a cluster.
 #[derive(Debug)]
-pub struct Health {
+pub(crate) struct Health {
     /// Differences between the views of nodes, one sentence each.
     pub disagreements: Vec<String>,
     /// Pairs of nodes of which the first does not know the second.
@@ -127,7 +127,7 @@ impl Health {
     ///
     /// # Errors
     /// When a node cannot be asked.
-    pub fn of(survey: &mut Survey) -> io::Result<Self> {
+    pub(crate) fn of(survey: &mut Survey) -> io::Result<Self> {
         let mut health = Self::seen(survey);
         let slots: Vec<u16> = health.open.iter().map(|open| open.slot).collect();
         for member in survey.members.iter_mut().filter(|m| m.is_master()) {
@@ -140,7 +140,7 @@ impl Health {
     }
 
     /// Examines a survey without asking any node. The keys of open slots are not counted.
-    pub fn seen(survey: &Survey) -> Self {
+    pub(crate) fn seen(survey: &Survey) -> Self {
         let open = open_slots(survey);
         let mut claimed = set_of([]);
         let again = survey.masters().flat_map(|m| m.slots.iter()).filter(|slot| !claimed.insert(*slot));
@@ -196,7 +196,7 @@ impl Health {
     }
 
     /// Whether nothing is wrong.
-    pub fn is_good(&self) -> bool {
+    pub(crate) fn is_good(&self) -> bool {
         self.is_covered() && self.shared.is_empty()
     }
 
@@ -206,7 +206,7 @@ impl Health {
     }
 
     /// Whether all views are equal.
-    pub fn agree(&self) -> bool {
+    pub(crate) fn agree(&self) -> bool {
         self.disagreements.is_empty() && self.strangers.is_empty()
     }
 }

@@ -15,7 +15,7 @@ pub struct Add {
     pub entry: String,
     /// Whether it becomes a replica.
     pub replica: bool,
-    /// The master of this replica. If none is named, [`Survey::neediest_master`] is taken.
+    /// The master of this replica. If none is named, `Survey::neediest_master` is taken.
     pub master: Option<String>,
 }
 

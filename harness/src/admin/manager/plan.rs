@@ -16,7 +16,7 @@ pub struct Transfer {
 
 /// Takes `wanted` slots from the sources, in proportion to what they own, the lowest slots first.
 /// Returns the position of the source with each slot. Returns fewer only if the sources own fewer.
-pub fn portions(sources: &[&SlotSet], wanted: usize) -> Vec<(usize, u16)> {
+pub(crate) fn portions(sources: &[&SlotSet], wanted: usize) -> Vec<(usize, u16)> {
     let total: usize = sources.iter().map(|s| s.len()).sum();
     let mut order: Vec<usize> = (0..sources.len()).collect();
     order.sort_by_key(|&i| std::cmp::Reverse(sources[i].len()));
@@ -48,7 +48,7 @@ pub fn portions(sources: &[&SlotSet], wanted: usize) -> Vec<(usize, u16)> {
 /// Returns the transfers after which each node owns its share by weight. Returns none if no node
 /// differs from its share by more than `threshold` percent. Each node is given by its number of
 /// slots and its weight.
-pub fn balance(nodes: &[(usize, f64)], threshold: f64) -> Vec<Transfer> {
+pub(crate) fn balance(nodes: &[(usize, f64)], threshold: f64) -> Vec<Transfer> {
     let total: f64 = nodes.iter().map(|n| n.1).sum();
     if nodes.is_empty() || total <= 0.0 {
         return Vec::new();

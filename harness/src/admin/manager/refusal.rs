@@ -51,7 +51,7 @@ struct Doubt(String);
 
 /// Returns the error of a change that is complete, although keys or writes may be missing. The text
 /// says which slots may lack what, and where a copy is.
-pub fn doubt(text: impl Into<String>) -> io::Error {
+pub(crate) fn doubt(text: impl Into<String>) -> io::Error {
     io::Error::other(Doubt(text.into()))
 }
 

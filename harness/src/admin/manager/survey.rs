@@ -209,7 +209,7 @@ impl Member {
     }
 
     /// Returns its numeric address. This is the one that other nodes use, if the node knows it.
-    pub fn host(&self) -> &str {
+    pub(crate) fn host(&self) -> &str {
         self.peer.known_as.as_ref().map_or(&self.peer.host, |(ip, _)| ip)
     }
 
@@ -224,12 +224,12 @@ impl Member {
     }
 
     /// Returns the owner of a slot in the view of this node.
-    pub fn owner_of(&self, slot: u16) -> Option<NodeId> {
+    pub(crate) fn owner_of(&self, slot: u16) -> Option<NodeId> {
         self.view.iter().find(|n| n.slots.contains(Slot::new(slot))).map(|n| n.id)
     }
 
     /// Describes the node in the words of `redis-cli`.
-    pub fn described(&self, replicas: usize) -> String {
+    pub(crate) fn described(&self, replicas: usize) -> String {
         let role = if self.is_master() { 'M' } else { 'S' };
         let mut text = format!("{role}: {} {}\n", self.id, self.address());
         let kind = if self.is_master() { "master" } else { "slave" };
@@ -346,7 +346,7 @@ impl Survey {
     ///
     /// # Errors
     /// As [`Survey::take`].
-    pub fn again(&self) -> io::Result<Self> {
+    pub(crate) fn again(&self) -> io::Result<Self> {
         Self::take(&self.entry, &self.access)
     }
 
@@ -354,7 +354,7 @@ impl Survey {
     ///
     /// # Errors
     /// When a master has such keys, or does not tell whether it has.
-    pub fn uses_one_database(&mut self) -> io::Result<()> {
+    pub(crate) fn uses_one_database(&mut self) -> io::Result<()> {
         match self.last_databases()?.pop_first() {
             None => Ok(()),
             Some((master, database)) => Err(io::Error::other(format!(
@@ -418,7 +418,7 @@ impl Survey {
     }
 
     /// Returns the masters that answer.
-    pub fn masters(&self) -> impl Iterator<Item = &Member> {
+    pub(crate) fn masters(&self) -> impl Iterator<Item = &Member> {
         self.members.iter().filter(|m| m.is_master())
     }
 
@@ -457,7 +457,7 @@ impl Survey {
     }
 
     /// Returns the member with this name.
-    pub fn member(&self, id: &NodeId) -> Option<&Member> {
+    pub(crate) fn member(&self, id: &NodeId) -> Option<&Member> {
         self.members.iter().find(|m| m.id == *id)
     }
 
@@ -465,7 +465,7 @@ impl Survey {
     ///
     /// # Errors
     /// When no node with that name answers.
-    pub fn peer(&mut self, id: &NodeId) -> io::Result<&mut Peer> {
+    pub(crate) fn peer(&mut self, id: &NodeId) -> io::Result<&mut Peer> {
         let found = self.members.iter_mut().find(|m| m.id == *id);
         found.map(|m| &mut m.peer).ok_or_else(|| io::Error::other(format!("{id} does not answer")))
     }
@@ -490,28 +490,28 @@ impl Survey {
     }
 
     /// Returns the address of a node, or its name if it is not among the members.
-    pub fn called(&self, id: &NodeId) -> String {
+    pub(crate) fn called(&self, id: &NodeId) -> String {
         self.member(id).map_or_else(|| id.to_string(), Member::address)
     }
 
     /// Returns how many members replicate this master.
-    pub fn replicas_of(&self, master: &NodeId) -> usize {
+    pub(crate) fn replicas_of(&self, master: &NodeId) -> usize {
         self.members.iter().filter(|m| m.master == Some(*master)).count()
     }
 
     /// Returns the master that needs a new replica most: one that owns slots, and of these the one
     /// with the fewest replicas. This node is left out.
-    pub fn neediest_master(&self, except: &NodeId) -> Option<&Member> {
+    pub(crate) fn neediest_master(&self, except: &NodeId) -> Option<&Member> {
         self.member(&neediest_master(&self.roles(), *except)?)
     }
 
     /// Returns the masters that own a slot in their own views.
-    pub fn claimants(&self, slot: u16) -> Vec<NodeId> {
+    pub(crate) fn claimants(&self, slot: u16) -> Vec<NodeId> {
         self.masters().filter(|m| m.slots.contains(Slot::new(slot))).map(|m| m.id).collect()
     }
 
     /// Returns the slots that no answering node owns.
-    pub fn uncovered(&self) -> SlotSet {
+    pub(crate) fn uncovered(&self) -> SlotSet {
         let mut open = set_of(0..SLOTS);
         for slot in self.members.iter().flat_map(|m| m.slots.iter()) {
             open.remove(slot);
@@ -523,7 +523,7 @@ impl Survey {
     ///
     /// # Errors
     /// When one of the masters cannot be reached any more.
-    pub fn operator(&self) -> io::Result<Operator> {
+    pub(crate) fn operator(&self) -> io::Result<Operator> {
         let masters = self.masters().map(|m| {
             let mut peer = Peer::open(&m.peer.host, m.peer.port, &self.access)?;
             peer.known_as.clone_from(&m.peer.known_as);

@@ -25,7 +25,7 @@ pub struct Work<'a> {
 
 impl Work<'_> {
     /// Returns the time that the rest takes at the speed so far.
-    pub fn time_left(&self) -> Option<Duration> {
+    pub(crate) fn time_left(&self) -> Option<Duration> {
         let share = self.share.filter(|share| *share > 0.0)?.min(1.0);
         Duration::try_from_secs_f64(self.elapsed.as_secs_f64() * (1.0 - share) / share).ok()
     }

@@ -85,7 +85,7 @@ pub use options::{MoveOptions, PlanFirst};
 use part::{Part, Way};
 pub use reads::{ReadCheck, ReadOutcome, Reads};
 pub(crate) use repair::{CheckedRepair, Checker, Sight, examine};
-pub use repair::{Repair, Treatment, plan_repair, plan_repair_among};
+pub use repair::{Repair, Treatment, plan_repair};
 pub use replace::report_replacement;
 pub use report::Report;
 pub use request::{Change, Limits, MoveTerms};

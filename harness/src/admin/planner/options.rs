@@ -81,7 +81,7 @@ impl MoveOptions {
     ///
     /// # Errors
     /// When they contradict each other.
-    pub fn wanted(&self) -> io::Result<Strategy> {
+    pub(crate) fn wanted(&self) -> io::Result<Strategy> {
         let Self { timeout_ms, pipeline, replace, .. } = *self;
         let has_timeout = timeout_ms != Self::default().timeout_ms;
         let of_migrate = [
@@ -106,7 +106,7 @@ impl MoveOptions {
     /// Returns what a plan needs to know of these options.
     ///
     /// # Errors
-    /// As [`Self::wanted`].
+    /// As `Self::wanted`.
     pub fn terms(&self) -> io::Result<MoveTerms> {
         Ok(MoveTerms {
             strategy: self.wanted()?,

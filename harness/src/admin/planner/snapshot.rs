@@ -85,7 +85,7 @@ impl Facts {
 
 impl Node {
     /// Whether it is a master.
-    pub fn is_master(&self) -> bool {
+    pub(crate) fn is_master(&self) -> bool {
         self.master.is_none()
     }
 
@@ -219,24 +219,24 @@ impl Snapshot {
     }
 
     /// Returns the node with this name.
-    pub fn node(&self, id: &NodeId) -> Option<&Node> {
+    pub(crate) fn node(&self, id: &NodeId) -> Option<&Node> {
         self.nodes.iter().find(|n| n.id == *id)
     }
 
     /// Returns the answering masters that own slots.
-    pub fn voters(&self) -> impl Iterator<Item = &Node> {
+    pub(crate) fn voters(&self) -> impl Iterator<Item = &Node> {
         self.nodes.iter().filter(|n| n.is_master() && !n.slots.is_empty() && !n.is_down)
     }
 
     /// Returns a replica of this master that answers. If some may replace the master by themselves,
     /// it is one of these.
-    pub fn replica_of(&self, master: &NodeId) -> Option<&Node> {
+    pub(crate) fn replica_of(&self, master: &NodeId) -> Option<&Node> {
         self.replicas_of(master).first().copied()
     }
 
     /// Returns the replicas of this master that answer. Those that may replace it by themselves come
     /// first.
-    pub fn replicas_of(&self, master: &NodeId) -> Vec<&Node> {
+    pub(crate) fn replicas_of(&self, master: &NodeId) -> Vec<&Node> {
         let mut all: Vec<&Node> =
             self.nodes.iter().filter(|n| n.master == Some(*master) && !n.is_down).collect();
         all.sort_by_key(|n| n.no_failover);
@@ -256,7 +256,7 @@ impl Snapshot {
     }
 
     /// Returns the address of a node.
-    pub fn address(&self, id: &NodeId) -> &str {
+    pub(crate) fn address(&self, id: &NodeId) -> &str {
         self.node(id).map_or("?", |n| &n.address)
     }
 }

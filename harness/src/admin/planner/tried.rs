@@ -54,7 +54,7 @@ pub enum Harm {
 
 impl Harm {
     /// Describes it as a sentence without its full stop.
-    pub fn sentence(self) -> &'static str {
+    pub(crate) fn sentence(self) -> &'static str {
         match self {
             Self::None => "nothing is lost",
             Self::Untidy => "something is left open, which clients do not notice",
@@ -368,7 +368,7 @@ impl Tried {
     }
 
     /// Returns the worst harm that was found.
-    pub fn harm(&self) -> Harm {
+    pub(crate) fn harm(&self) -> Harm {
         self.findings.first().map_or(Harm::None, |f| f.harm)
     }
 }

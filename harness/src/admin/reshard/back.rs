@@ -97,10 +97,10 @@ impl Operator {
         })
     }
 
-    /// Like [`Self::gather`], also if `from` cannot reach the owner. `from` must import the slot.
+    /// Like [`Self::gather_keys`], also if `from` cannot reach the owner. `from` must import the slot.
     ///
     /// # Errors
-    /// As [`Self::gather`].
+    /// As [`Self::gather_keys`].
     pub(super) fn bring_back(
         &mut self,
         it: &Move,

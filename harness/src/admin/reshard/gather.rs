@@ -8,12 +8,12 @@ use std::collections::BTreeMap;
 use std::io;
 use std::ops::ControlFlow;
 
-use slotproof_model::recipe::{Command, Refusal, Settlement, Step};
+use slotproof_model::recipe::Settlement;
 
 use super::follow::unknown;
 use super::keys::{Found, MAX_SAME, Migrated};
 use super::waits::or_stopped;
-use super::{Keep, Move, MoveStep, Observer, Operator, Transport, short};
+use super::{Keep, Move, MoveStep, Observer, Operator, short};
 use crate::admin::resp::Value;
 
 /// The greatest number of keys with two different values in a slot. If there are more, the operator
@@ -22,7 +22,7 @@ const MAX_LEFT: usize = 10_000;
 
 /// The result of moving the keys of a slot to its owner.
 #[derive(Debug, Default)]
-pub struct Gathered {
+pub(crate) struct Gathered {
     /// The number of keys that have left the wrong node.
     pub keys: usize,
     /// Keys that were not moved, each with a description of its two values.
@@ -30,33 +30,8 @@ pub struct Gathered {
 }
 
 impl Operator {
-    /// Moves the keys of a slot from `from` to the owner `to`. The slot must not be open at the
-    /// owner.
-    ///
-    /// Afterwards the slot is in state IMPORTING at `from`, until [`Self::close`] closes it.
-    ///
-    /// # Errors
-    /// The first refusal. The error names the slot.
-    pub fn gather(
-        &mut self,
-        it: &Move,
-        keep: Keep,
-        done: &mut Gathered,
-        observer: Observer<'_>,
-    ) -> io::Result<ControlFlow<()>> {
-        // A node that does not own a slot can only migrate its keys while the slot is open.
-        let (command, tolerated) = (Command::Importing(it.to), Some(Refusal::AlreadyOwner));
-        let steps = [Step::Send { at: it.from, command, tolerated }];
-        if self
-            .repair(it.slot, &steps, (keep, Transport::Migrate), &mut Gathered::default(), observer)?
-            .is_break()
-        {
-            return Ok(ControlFlow::Break(()));
-        }
-        self.gather_keys(it, keep, done, observer)
-    }
-
-    /// Like [`Self::gather`], and sends no SETSLOT.
+    /// Moves the keys of a slot from `from`, which must import it, to the owner `to`. The slot must not be
+    /// open at the owner. An error names the slot.
     pub(super) fn gather_keys(
         &mut self,
         it: &Move,
@@ -68,15 +43,6 @@ impl Operator {
         or_stopped(ended).map_err(|e| {
             io::Error::new(e.kind(), format!("bringing the keys of slot {} to its owner: {e}", it.slot))
         })
-    }
-
-    /// Closes a slot at the node from which its keys were moved to the owner.
-    ///
-    /// # Errors
-    /// When the node refuses.
-    pub fn close(&mut self, it: &Move, observer: Observer<'_>) -> io::Result<ControlFlow<()>> {
-        let closed = self.step(std::slice::from_ref(it), &Step::send(it.from, Command::Stable), observer);
-        or_stopped(closed.map(|_| observer(it, MoveStep::Closed)))
     }
 
     fn gather_all(

@@ -156,7 +156,7 @@ impl Peer {
     }
 
     /// Returns its address as `host:port`.
-    pub fn address(&self) -> String {
+    pub(crate) fn address(&self) -> String {
         format!("{}:{}", self.host, self.port)
     }
 
@@ -164,7 +164,7 @@ impl Peer {
     ///
     /// # Errors
     /// When there is no connection any more.
-    pub fn ip(&mut self) -> io::Result<String> {
+    pub(crate) fn ip(&mut self) -> io::Result<String> {
         self.reopen_if_closed().map_err(|e| self.fail("its address", e))?;
         let peer = self.connection()?.peer();
         peer.map(|p| p.ip().to_string()).map_err(|e| self.wrong("its address", &e))
@@ -174,7 +174,7 @@ impl Peer {
     ///
     /// # Errors
     /// When the node does not name its address, and the connection is lost.
-    pub fn for_nodes(&mut self) -> io::Result<(String, u16)> {
+    pub(crate) fn for_nodes(&mut self) -> io::Result<(String, u16)> {
         match &self.known_as {
             Some(known) => Ok(known.clone()),
             None => Ok((self.ip()?, self.port)),
@@ -456,7 +456,7 @@ impl Peer {
     ///
     /// # Errors
     /// When the reply is not a valid text of this kind, or is too large.
-    pub fn view(&mut self) -> io::Result<Loaded> {
+    pub(crate) fn view(&mut self) -> io::Result<Loaded> {
         let words = ["CLUSTER", "NODES"];
         let text = self.text(&words)?;
         super::limits::check_view(&text).map_err(|e| self.wrong("CLUSTER NODES", &e))?;
@@ -484,7 +484,7 @@ impl Peer {
     ///
     /// # Errors
     /// As [`Self::count`].
-    pub fn keys_in_slot(&mut self, slot: u16) -> io::Result<usize> {
+    pub(crate) fn keys_in_slot(&mut self, slot: u16) -> io::Result<usize> {
         Ok(self.keys_in_slots(&[slot])?.remove(&slot).unwrap_or(0))
     }
 
@@ -493,7 +493,7 @@ impl Peer {
     ///
     /// # Errors
     /// As [`Self::count`].
-    pub fn keys_in_slots(&mut self, slots: &[u16]) -> io::Result<BTreeMap<u16, usize>> {
+    pub(crate) fn keys_in_slots(&mut self, slots: &[u16]) -> io::Result<BTreeMap<u16, usize>> {
         if slots.is_empty() {
             return Ok(BTreeMap::new());
         }
@@ -589,7 +589,7 @@ impl Peer {
     }
 
     /// Returns an error about a reply that is an error or has the wrong form.
-    pub fn unexpected<A: AsRef<[u8]>>(&self, words: &[A], reply: &Value) -> io::Error {
+    pub(crate) fn unexpected<A: AsRef<[u8]>>(&self, words: &[A], reply: &Value) -> io::Error {
         let request = shown(words);
         match reply {
             Value::Error(reply) => {

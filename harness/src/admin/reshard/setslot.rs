@@ -16,20 +16,8 @@ const REPLACED_LIMIT: Duration = Duration::from_secs(10);
 const REPLACED_PAUSE: Duration = Duration::from_millis(50);
 
 impl Peer {
-    /// Sends CLUSTER SETSLOT, and returns the reply. While a replica is about to replace the node,
-    /// the node refuses the command, which is then repeated.
-    ///
-    /// # Errors
-    /// As [`Self::call`].
-    pub fn setslot(&mut self, slot: u16, verb: &str, node: Option<&NodeId>) -> io::Result<Value> {
-        self.call_until_replaced(&setslot_words(slot, verb, node), &mut |time| {
-            std::thread::park_timeout(time);
-            Ok(())
-        })
-    }
-
-    /// Like [`Self::setslot`], for any command. `pause` waits between two attempts, or ends them with an
-    /// error.
+    /// Sends a command, and returns the reply. While a replica is about to replace the node, the node
+    /// refuses SETSLOT, which is then repeated. `pause` waits between two attempts, or ends them with an error.
     pub(super) fn call_until_replaced(
         &mut self,
         words: &[String],
@@ -44,15 +32,6 @@ impl Peer {
             }
             pause(REPLACED_PAUSE)?;
         }
-    }
-
-    /// Sends CLUSTER SETSLOT, which must be answered with OK.
-    ///
-    /// # Errors
-    /// When the answer is a different one.
-    pub fn must_setslot(&mut self, slot: u16, verb: &str, node: Option<&NodeId>) -> io::Result<()> {
-        let reply = self.setslot(slot, verb, node)?;
-        self.is_ok(&setslot_words(slot, verb, node), &reply)
     }
 
     /// Sends a command for each of these slots. Returns the refusal, if it is the tolerated one.
@@ -114,11 +93,4 @@ pub(super) fn words(command: &Command, slot: u16) -> Vec<String> {
 
 fn split(text: &str) -> Vec<String> {
     ["CLUSTER"].into_iter().chain(text.split(' ')).map(String::from).collect()
-}
-
-/// Returns the words of CLUSTER SETSLOT.
-fn setslot_words(slot: u16, verb: &str, node: Option<&NodeId>) -> Vec<String> {
-    let mut words = vec!["CLUSTER".into(), "SETSLOT".into(), slot.to_string(), verb.into()];
-    words.extend(node.map(NodeId::to_string));
-    words
 }

@@ -30,7 +30,7 @@ impl Tls {
     }
 
     /// Returns the arguments with which `redis-cli` connects in this way.
-    pub fn arguments(&self) -> Vec<String> {
+    pub(crate) fn arguments(&self) -> Vec<String> {
         let TlsOptions { cacert, cacertdir, cert, key, sni, insecure, .. } = &*self.options;
         let key = if key.is_some() { key } else { cert };
         let mut words = vec!["--tls".to_owned()];

@@ -25,7 +25,7 @@ use setting::Data;
 pub use setting::Setting;
 
 /// The greatest number of slots that move. The source owns some more.
-pub const MAX_SLOTS: u16 = 5000;
+pub(crate) const MAX_SLOTS: u16 = 5000;
 /// How many of the moving keys a client overwrites in a second, in the cluster with replicas.
 pub const WRITES_PER_SECOND: u32 = 20_000;
 /// The pause between two looks at the owner and at the memory.
@@ -43,7 +43,7 @@ pub struct Plan {
     pub rounds: u32,
     /// The number of keys that move. Each has a value of 64 bytes.
     pub keys: u64,
-    /// The number of slots that move, up to [`MAX_SLOTS`].
+    /// The number of slots that move, up to `MAX_SLOTS`.
     pub slots: u16,
 }
 

@@ -127,7 +127,7 @@ impl Unit {
     }
 
     /// Whether a greater figure is the better one.
-    pub fn more_is_better(self) -> bool {
+    pub(crate) fn more_is_better(self) -> bool {
         matches!(self, Self::Requests | Self::Keys)
     }
 }

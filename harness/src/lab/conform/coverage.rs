@@ -102,12 +102,12 @@ fn rule_of(note: &Note) -> &'static str {
 
 impl Coverage {
     /// Counts a rule once more.
-    pub fn note(&mut self, rule: &'static str) {
+    pub(crate) fn note(&mut self, rule: &'static str) {
         *self.0.entry(rule).or_default() += 1;
     }
 
     /// Adds the counts of another run.
-    pub fn add(&mut self, other: &Self) {
+    pub(crate) fn add(&mut self, other: &Self) {
         for (rule, n) in &other.0 {
             *self.0.entry(rule).or_default() += n;
         }
@@ -119,7 +119,14 @@ impl Coverage {
     }
 
     /// Counts the rules that a step exercised.
-    pub fn step(&mut self, input: &Input, out: &Effects, before: &NodeState, after: &NodeState, moved: bool) {
+    pub(crate) fn step(
+        &mut self,
+        input: &Input,
+        out: &Effects,
+        before: &NodeState,
+        after: &NodeState,
+        moved: bool,
+    ) {
         for effect in &out.0 {
             match effect {
                 Effect::Send { message, .. } => match &message.body {

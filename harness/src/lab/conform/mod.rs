@@ -1,6 +1,6 @@
 //! Conformance: replays the traces of real nodes through the transitions that are model-checked.
 //!
-//! [`Replay`] replays one trace. Every effect and digest must be that of the model. The shell (the
+//! `Replay` replays one trace. Every effect and digest must be that of the model. The shell (the
 //! part of the server around the protocol) must have done exactly what the effects say. [`conform`]
 //! merges the traces of a cluster. Each received frame must be one that its peer sent, and the
 //! properties are checked during the run. The decisions of the shard are replayed too: histories and
@@ -21,12 +21,13 @@ use std::path::{Path, PathBuf};
 
 pub use coverage::{Coverage, RULES};
 pub use merge::{Report, conform};
-pub use replay::{Replay, Replayed};
+pub(crate) use replay::Replay;
+pub use replay::Replayed;
 pub use shard::SHARD_RULES;
 use slotproof_node::trace::{Beginning, TraceReader};
 
 /// The greatest number of traces in one run.
-pub const MAX_TRACES: usize = 10_000;
+pub(crate) const MAX_TRACES: usize = 10_000;
 
 /// The first place where a run differs from the model.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -78,7 +79,7 @@ pub(crate) fn open(path: &Path) -> Result<(String, Beginning, TraceReader<BufRea
 }
 
 /// Returns the traces that are named on a command line. A directory stands for all `.trace` files
-/// below it, within the limits of [`crate::input`]. More than [`MAX_TRACES`] are refused.
+/// below it, within the limits of [`crate::input`]. More than `MAX_TRACES` are refused.
 pub fn find(paths: &[PathBuf]) -> std::io::Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     for path in paths {

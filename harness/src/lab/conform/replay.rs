@@ -15,7 +15,7 @@ use super::shard::{self, Mismatch, Shard};
 use super::{Difference, earlier, format_3};
 
 /// A trace that is being replayed, with the state of the node after the last record.
-pub struct Replay {
+pub(crate) struct Replay {
     name: String,
     /// The format of the trace.
     pub(super) version: u32,
@@ -92,7 +92,7 @@ pub enum Replayed {
 
 impl Replay {
     /// Starts a replay before the first record.
-    pub fn new(name: String, beginning: Beginning) -> Self {
+    pub(crate) fn new(name: String, beginning: Beginning) -> Self {
         let mut state = beginning.state;
         let digest = state.digest_of_format(beginning.version);
         Self {
@@ -117,37 +117,37 @@ impl Replay {
     }
 
     /// Returns the current state.
-    pub fn state(&self) -> &NodeState {
+    pub(crate) fn state(&self) -> &NodeState {
         &self.state
     }
 
     /// The state before the last step that changed it.
-    pub fn before(&self) -> &NodeState {
+    pub(crate) fn before(&self) -> &NodeState {
         &self.before
     }
 
     /// Returns the current configuration.
-    pub fn config(&self) -> &Config {
+    pub(crate) fn config(&self) -> &Config {
         &self.config
     }
 
     /// Returns the name of the trace.
-    pub fn name(&self) -> &str {
+    pub(crate) fn name(&self) -> &str {
         &self.name
     }
 
     /// Returns the number of steps so far.
-    pub fn steps(&self) -> u64 {
+    pub(crate) fn steps(&self) -> u64 {
         self.steps
     }
 
     /// Whether the trace contains the regular end of the node.
-    pub fn ended(&self) -> bool {
+    pub(crate) fn ended(&self) -> bool {
         self.ended
     }
 
     /// Describes a difference at the current record. It names the release that wrote an earlier format.
-    pub fn difference(
+    pub(crate) fn difference(
         &self,
         problem: impl Into<String>,
         model: Option<String>,
@@ -167,7 +167,7 @@ impl Replay {
     }
 
     /// Replays the next record, if it is one about the shard.
-    pub fn take_shard(&mut self, event: ShardEvent) -> Result<(), Box<Difference>> {
+    pub(crate) fn take_shard(&mut self, event: ShardEvent) -> Result<(), Box<Difference>> {
         self.record += 1;
         let rule = match (&mut self.shard, event) {
             _ if self.ended => Err(shard::problem("a record behind the end")),
@@ -189,7 +189,7 @@ impl Replay {
     }
 
     /// Replays the next record, if it is one about the bus.
-    pub fn take(&mut self, record: Record) -> Result<Replayed, Box<Difference>> {
+    pub(crate) fn take(&mut self, record: Record) -> Result<Replayed, Box<Difference>> {
         self.record += 1;
         if self.ended {
             return Err(self.difference("a record behind the end", None, Some(format!("{:?}", record.what))));
@@ -273,7 +273,7 @@ impl Replay {
 
     /// Replays the next record, if it is one about the jobs. Returns the ordinary effects of a step that
     /// has changed the state.
-    pub fn take_job(&mut self, event: &JobEvent) -> Result<Option<Effects>, Box<Difference>> {
+    pub(crate) fn take_job(&mut self, event: &JobEvent) -> Result<Option<Effects>, Box<Difference>> {
         self.record += 1;
         match event {
             _ if self.ended => {
@@ -484,7 +484,7 @@ impl Replay {
 
     /// Forgets the state before the last step. The caller calls this after it has examined a step
     /// that changed the state.
-    pub fn looked(&mut self) {
+    pub(crate) fn looked(&mut self) {
         self.before.clone_from(&self.state);
     }
 

@@ -12,7 +12,7 @@ use super::{Operation, Verdict, Violation, ViolationKind, What, check_key};
 
 /// The failovers that were observed during a history. Nodes are numbered as in [`Operation::node`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Failovers {
+pub(crate) struct Failovers {
     /// Masters that were replaced by a replica without their consent.
     pub replaced: BTreeSet<u16>,
     /// Replicas that became masters, each with a time at which it was still a replica.
@@ -30,7 +30,7 @@ pub struct Excused {
 
 impl Excused {
     /// Adds the losses of another part of the history.
-    pub fn add(&mut self, other: Self) {
+    pub(crate) fn add(&mut self, other: Self) {
         self.changes += other.changes;
         self.reads += other.reads;
     }

@@ -12,7 +12,7 @@ use slotproof_model::check::meanings::property_in_words;
 use slotproof_model::check::retrace::{Told, follow, read};
 use slotproof_model::check::world::{Deed, World};
 
-use super::{Servers, Setup, Verdict, departure_with_advice, live_on, lock, scenario};
+use super::{Servers, Setup, Verdict, departure_with_advice, live, lock, scenario};
 use crate::input::{files_below, read_text};
 
 /// How often a story is tried in which a node suspects another. The node has a short node timeout then, so a
@@ -124,7 +124,7 @@ fn replay_story(told: &Told, setups: &[Servers]) -> io::Result<Row> {
     for setup in setups {
         let mut log = String::new();
         for attempt in 1..=attempts {
-            let verdict = live_on(&world, told, &path, setup, &mut |line| log += &format!("{line}\n"));
+            let verdict = live(&world, told, &path, setup, &mut |line| log += &format!("{line}\n"));
             if attempt == attempts || !matches!(verdict, Verdict::Differs { .. }) {
                 row.verdicts.push(verdict);
                 break;

@@ -171,21 +171,10 @@ pub fn scenario(told: &Told, file: Option<&str>, rules: Option<&str>) -> Result<
 }
 
 /// Replays a story with real nodes. `tell` receives a line after each step, and further lines at
-/// the end.
+/// the end. A mixed world has several servers. If none of them has the rules of any node, the world is
+/// explored again under the rules of the first one. A story without a property and a question is a
+/// random walk.
 pub fn live(
-    world: &World,
-    told: &Told,
-    path: &Path<World>,
-    setup: &Setup,
-    tell: &mut dyn FnMut(&str),
-) -> Verdict {
-    live_on(world, told, path, &setup.into(), tell)
-}
-
-/// Like [`live`], with several servers for the nodes of a mixed world. If none of them has the rules
-/// of any node, the world is explored again under the rules of the first one. A story without a property
-/// and a question is a random walk.
-pub fn live_on(
     world: &World,
     told: &Told,
     path: &Path<World>,
@@ -199,7 +188,7 @@ pub fn live_on(
         }
         tell(&format!("        this server has other rules, so the world is explored with {rules}"));
         return match variant::under_rules(world.scenario(), told, &rules) {
-            Ok(Some((world, told, path))) => match live_on(&world, &told, &path, servers, tell) {
+            Ok(Some((world, told, path))) => match live(&world, &told, &path, servers, tell) {
                 Verdict::Same => Verdict::SameUnderRedis,
                 Verdict::Differs { step, why } => {
                     Verdict::Differs { step, why: format!("{why} (in the run for the rules {rules})") }

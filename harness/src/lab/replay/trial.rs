@@ -10,7 +10,7 @@ use slotproof_model::check::retrace::{Departure, Told, follow, read, version_lin
 use slotproof_model::check::scenario::{Scenario, ScenarioError};
 use slotproof_model::check::world::{Story, World};
 
-use super::{Servers, Verdict, live_on, lock, scenario, walk, with_rules_alone};
+use super::{Servers, Verdict, live, lock, scenario, walk, with_rules_alone};
 
 /// The line of a text whose world has lost its own rules, switches and seeded faults.
 const RULES_ALONE: &str = "all nodes follow these rules alone";
@@ -125,7 +125,7 @@ impl Trials {
         while let Some(servers) = self.servers.as_ref().filter(|_| verdicts.len() < self.attempts.max(1)) {
             let verdict = match &departure {
                 Some(it) => Verdict::Impossible { step: it.step().unwrap_or(0), why: it.to_string() },
-                None => live_on(&world, &told, &path, servers, &mut |line| log += &format!("{line}\n")),
+                None => live(&world, &told, &path, servers, &mut |line| log += &format!("{line}\n")),
             };
             log += &format!("\n{verdict}\n\n");
             verdicts.push(verdict);

@@ -21,7 +21,7 @@ pub(crate) const PART: usize = 64 * 1024;
 
 /// The type of a large value, and its size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Outline {
+pub(crate) enum Outline {
     /// A string of this number of bytes.
     Str(usize),
     /// A list that comes in this number of parts.
@@ -38,7 +38,7 @@ pub enum Outline {
 
 /// A part of a large value.
 #[derive(Clone, Copy, Debug)]
-pub enum ValuePart<'a> {
+pub(crate) enum ValuePart<'a> {
     /// The next bytes of a string.
     Bytes(&'a [u8]),
     /// The next elements of a list.
@@ -55,7 +55,7 @@ pub enum ValuePart<'a> {
 
 impl Outline {
     /// Returns the outline of a value.
-    pub fn of(value: ValueRef<'_>) -> Self {
+    pub(crate) fn of(value: ValueRef<'_>) -> Self {
         match value {
             ValueRef::Str(text) => Self::Str(text.len()),
             ValueRef::List(list) => Self::List(list.pieces()),

@@ -190,7 +190,7 @@ impl Hash {
     }
 
     /// Returns whether the hash has its compact form.
-    pub fn is_packed(&self) -> bool {
+    pub(crate) fn is_packed(&self) -> bool {
         matches!(self.0, Form::Packed(_))
     }
 
@@ -232,7 +232,7 @@ impl Hash {
     }
 
     /// Returns the value of a field.
-    pub fn value(&self, field: &[u8]) -> Option<Element<'_>> {
+    pub(crate) fn value(&self, field: &[u8]) -> Option<Element<'_>> {
         self.find(field).map(|(value, _)| value)
     }
 
@@ -335,7 +335,7 @@ impl Hash {
     }
 
     /// Returns the field at a place, with its value. Places have no order.
-    pub fn field_at(&self, place: usize) -> Option<(Element<'_>, Element<'_>)> {
+    pub(crate) fn field_at(&self, place: usize) -> Option<(Element<'_>, Element<'_>)> {
         match &self.0 {
             Form::Packed(row) => Pairs(row.iter()).nth(place).map(|(f, v)| (f.element(), v.element())),
             Form::Few(row) => row.iter().nth(place).map(decode).map(pair),
@@ -344,7 +344,7 @@ impl Hash {
     }
 
     /// Returns the fields at these places, with their values.
-    pub fn fields_at(&self, places: &[usize]) -> impl Iterator<Item = (Element<'_>, Element<'_>)> {
+    pub(crate) fn fields_at(&self, places: &[usize]) -> impl Iterator<Item = (Element<'_>, Element<'_>)> {
         let all: Vec<_> =
             if self.is_packed() && places.len() > 1 { self.fields().collect() } else { Vec::new() };
         places.iter().filter_map(move |&place| all.get(place).copied().or_else(|| self.field_at(place)))
@@ -356,7 +356,7 @@ impl Hash {
     }
 
     /// Converts the compact form to a `hashtable`.
-    pub fn convert_to_hashtable(&mut self) {
+    pub(crate) fn convert_to_hashtable(&mut self) {
         if self.is_packed() {
             self.rebuild(Form::Few(Row::default()));
         }
@@ -392,7 +392,7 @@ impl Hash {
     }
 
     /// Converts the hash to a `hashtable` with room for this number of fields.
-    pub fn reserve(&mut self, fields: usize) {
+    pub(crate) fn reserve(&mut self, fields: usize) {
         self.convert_to_hashtable();
         if fields > FEW && matches!(self.0, Form::Few(_)) {
             self.rebuild(Form::Table(Box::default()));
@@ -404,7 +404,11 @@ impl Hash {
 
     /// Converts the compact form to a table if any of these words is too long for it (t_hash.c
     /// `hashTypeTryConversion`).
-    pub fn make_room<'a>(&mut self, mut words: impl Iterator<Item = &'a [u8]>, limits: &EncodingLimits) {
+    pub(crate) fn make_room<'a>(
+        &mut self,
+        mut words: impl Iterator<Item = &'a [u8]>,
+        limits: &EncodingLimits,
+    ) {
         if self.is_packed() && words.any(|w| w.len() > limits.hash_value) {
             self.convert_to_hashtable();
         }
@@ -431,7 +435,7 @@ impl Hash {
     }
 
     /// Removes a field. Returns whether the hash contained it.
-    pub fn remove(&mut self, field: &[u8]) -> bool {
+    pub(crate) fn remove(&mut self, field: &[u8]) -> bool {
         match &mut self.0 {
             Form::Packed(row) => {
                 let Some((first, last)) = row.find_pair(field) else {
@@ -458,7 +462,7 @@ impl Hash {
     }
 
     /// See `Dict::scan`. A row is visited in one step.
-    pub fn scan(&self, cursor: u64, count: usize, mut visit: impl FnMut(&[u8], &[u8])) -> u64 {
+    pub(crate) fn scan(&self, cursor: u64, count: usize, mut visit: impl FnMut(&[u8], &[u8])) -> u64 {
         match &self.0 {
             Form::Packed(_) | Form::Few(_) => {
                 self.fields().for_each(|(f, v)| visit(&f, &v));

@@ -175,7 +175,7 @@ impl List {
     ///
     /// # Panics
     /// If `from..to` is not a range within the list.
-    pub fn elements_in(&self, from: usize, to: usize) -> impl DoubleEndedIterator<Item = Element<'_>> {
+    pub(crate) fn elements_in(&self, from: usize, to: usize) -> impl DoubleEndedIterator<Item = Element<'_>> {
         assert!(from <= to && to <= self.len(), "a range of the list");
         self.iter_from(from).take(to - from)
     }
@@ -198,7 +198,7 @@ impl List {
     }
 
     /// Returns the element at an index. Negative indexes count from the tail.
-    pub fn element(&self, index: i64) -> Option<Element<'_>> {
+    pub(crate) fn element(&self, index: i64) -> Option<Element<'_>> {
         self.iter_from(self.place(index)?).next()
     }
 
@@ -208,7 +208,7 @@ impl List {
     }
 
     /// Replaces the element at an index. Returns false if there is none.
-    pub fn set(&mut self, index: i64, element: &[u8]) -> bool {
+    pub(crate) fn set(&mut self, index: i64, element: &[u8]) -> bool {
         let Some(place) = self.place(index) else { return false };
         let element = Stored::new(element);
         if !self.splice(place, place + 1, Some(element)) {
@@ -239,7 +239,7 @@ impl List {
     }
 
     /// Removes an element from one end and returns it.
-    pub fn pop(&mut self, end: End) -> Option<Box<[u8]>> {
+    pub(crate) fn pop(&mut self, end: End) -> Option<Box<[u8]>> {
         let (index, from) = if end == End::Left { (0, 1) } else { (-1, 0) };
         let element = Box::from(&*self.element(index)?);
         self.keep(from, from + self.len() - 1);
@@ -250,7 +250,7 @@ impl List {
     ///
     /// # Panics
     /// If the place is after the tail.
-    pub fn insert(&mut self, place: usize, element: &[u8]) {
+    pub(crate) fn insert(&mut self, place: usize, element: &[u8]) {
         assert!(place <= self.len(), "a place of the list");
         let element = Stored::new(element);
         if !self.splice(place, place, Some(element)) {
@@ -260,7 +260,7 @@ impl List {
 
     /// Removes up to `most` elements that equal `element`, starting at the end `from`. Returns the
     /// number of removed elements.
-    pub fn remove_equal(&mut self, element: &[u8], from: End, most: usize) -> usize {
+    pub(crate) fn remove_equal(&mut self, element: &[u8], from: End, most: usize) -> usize {
         let total = self.elements().filter(|e| *e == element).count();
         let gone = total.min(most);
         if gone > 0 {

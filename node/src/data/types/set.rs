@@ -42,7 +42,7 @@ impl Default for Set {
 impl Set {
     /// Creates a set of integers, which must be ascending. `width` is the number of bytes that
     /// Redis takes for each.
-    pub fn of_ints(ints: &[i64], width: u8) -> Self {
+    pub(crate) fn of_ints(ints: &[i64], width: u8) -> Self {
         Self(Form::Ints(Ints::new(ints, width)))
     }
 
@@ -60,7 +60,7 @@ impl Set {
 
     /// Returns the integers, ascending, and the number of bytes that Redis takes for each. Returns
     /// `None` if the set is not an `intset`.
-    pub fn ints(&self) -> Option<(Vec<i64>, u8)> {
+    pub(crate) fn ints(&self) -> Option<(Vec<i64>, u8)> {
         match &self.0 {
             Form::Ints(ints) => Some((ints.iter().collect(), ints.width())),
             _ => None,
@@ -68,7 +68,7 @@ impl Set {
     }
 
     /// Returns whether the set is an `intset`.
-    pub fn is_ints(&self) -> bool {
+    pub(crate) fn is_ints(&self) -> bool {
         matches!(self.0, Form::Ints(_))
     }
 
@@ -100,7 +100,7 @@ impl Set {
     }
 
     /// Returns whether the set contains a member.
-    pub fn contains(&self, member: &[u8]) -> bool {
+    pub(crate) fn contains(&self, member: &[u8]) -> bool {
         match &self.0 {
             Form::Ints(ints) => parse_i64(member).is_some_and(|n| ints.find(n).is_ok()),
             Form::Packed(row) => row.find(member).is_some(),
@@ -109,7 +109,7 @@ impl Set {
     }
 
     /// Returns the member at a place. Places have no order.
-    pub fn at(&self, place: usize) -> Option<Cow<'_, [u8]>> {
+    pub(crate) fn at(&self, place: usize) -> Option<Cow<'_, [u8]>> {
         match &self.0 {
             Form::Ints(ints) => ints.get(place).map(text),
             Form::Packed(row) => row.iter().nth(place).map(|item| item.element().into()),
@@ -158,7 +158,7 @@ impl Set {
     }
 
     /// Converts an `intset` to a form for any members.
-    pub fn convert_to_hashtable(&mut self) {
+    pub(crate) fn convert_to_hashtable(&mut self) {
         let Form::Ints(ints) = &self.0 else { return };
         if ints.len() > PACKED_MEMBERS {
             return self.make_table();
@@ -174,7 +174,7 @@ impl Set {
     }
 
     /// Converts the set to a table with room for this number of members.
-    pub fn reserve(&mut self, members: usize) {
+    pub(crate) fn reserve(&mut self, members: usize) {
         self.make_table();
         if let Form::Table(dict) = &mut self.0 {
             dict.reserve(members);
@@ -190,7 +190,7 @@ impl Set {
     }
 
     /// Removes a member. Returns whether the set contained it.
-    pub fn remove(&mut self, member: &[u8]) -> bool {
+    pub(crate) fn remove(&mut self, member: &[u8]) -> bool {
         match &mut self.0 {
             Form::Ints(ints) => match parse_i64(member).map(|n| ints.find(n)) {
                 Some(Ok(at)) => {
@@ -211,7 +211,7 @@ impl Set {
     ///
     /// # Panics
     /// If there is no member at this place.
-    pub fn remove_at(&mut self, at: usize) -> Vec<u8> {
+    pub(crate) fn remove_at(&mut self, at: usize) -> Vec<u8> {
         match &mut self.0 {
             Form::Table(dict) => {
                 let member = dict.remove_at(at, |entry| entry.member.to_vec());
@@ -259,7 +259,7 @@ impl Set {
     }
 
     /// See `Dict::scan`. A set that is not a table is visited in one step.
-    pub fn scan(&self, cursor: u64, count: usize, mut visit: impl FnMut(&[u8])) -> u64 {
+    pub(crate) fn scan(&self, cursor: u64, count: usize, mut visit: impl FnMut(&[u8])) -> u64 {
         match &self.0 {
             Form::Table(dict) => dict.scan(cursor, count, |entry| visit(entry.member)),
             Form::Ints(_) | Form::Packed(_) => {

@@ -95,7 +95,7 @@ impl Default for EncodingLimits {
 
 /// The error of a command that finds a value of another type than it needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct WrongType;
+pub(crate) struct WrongType;
 
 /// A collection type, for commands that accept only this type.
 pub trait Typed: Default {
@@ -112,7 +112,7 @@ pub trait Typed: Default {
 }
 
 /// Returns a value that was found as type `T`, or an error if it has another type.
-pub fn typed<T: Typed>(found: Option<ValueRef<'_>>) -> Result<Option<&T>, WrongType> {
+pub(crate) fn typed<T: Typed>(found: Option<ValueRef<'_>>) -> Result<Option<&T>, WrongType> {
     found.map(|value| T::of(value).ok_or(WrongType)).transpose()
 }
 
@@ -166,7 +166,7 @@ impl Value {
         ValueRef::from(self).type_name()
     }
 
-    /// See [`ValueRef::encoding`].
+    /// See `ValueRef::encoding`.
     pub fn encoding(&self) -> &'static str {
         ValueRef::from(self).encoding()
     }
@@ -225,7 +225,7 @@ impl ValueRef<'_> {
 
     /// Returns whether the value is a collection without elements, which no key has. A stream may be
     /// empty.
-    pub fn has_no_elements(self) -> bool {
+    pub(crate) fn has_no_elements(self) -> bool {
         match self {
             Self::Str(_) | Self::Stream(_) => false,
             Self::Hash(v) => v.is_empty(),
@@ -248,7 +248,7 @@ impl ValueRef<'_> {
     }
 
     /// Returns the name of the encoding as OBJECT ENCODING shows it.
-    pub fn encoding(self) -> &'static str {
+    pub(crate) fn encoding(self) -> &'static str {
         match self {
             Self::Str(StrRef::Int(_)) => "int",
             Self::Str(StrRef::Fixed(b)) if b.len() <= EMBEDDED => "embstr",
@@ -309,7 +309,7 @@ impl<'a> StrRef<'a> {
     }
 
     /// Returns the integer that the string represents, however it is stored.
-    pub fn as_int(self) -> Option<i64> {
+    pub(crate) fn as_int(self) -> Option<i64> {
         match self {
             Self::Int(n) => Some(n),
             Self::Fixed(b) | Self::Grown(b) => parse_i64(b),
@@ -326,7 +326,7 @@ impl Default for Str {
 impl Str {
     /// Creates a string from bytes. A decimal number is stored as an integer (object.c
     /// `tryObjectEncoding`).
-    pub fn new(bytes: &[u8]) -> Self {
+    pub(crate) fn new(bytes: &[u8]) -> Self {
         match parse_i64(bytes) {
             Some(n) => Self::Int(n),
             None => Self::Fixed(bytes.into()),
@@ -334,7 +334,7 @@ impl Str {
     }
 
     /// Returns the bytes for changes in place, with room for `len` of them.
-    pub fn grow(&mut self, len: usize) -> &mut Vec<u8> {
+    pub(crate) fn grow(&mut self, len: usize) -> &mut Vec<u8> {
         if !matches!(self, Self::Grown(_)) {
             *self = Self::Grown(match std::mem::replace(self, Self::Int(0)) {
                 Self::Int(n) => itoa::Buffer::new().format(n).as_bytes().to_vec(),

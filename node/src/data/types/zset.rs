@@ -98,7 +98,7 @@ impl Zset {
     }
 
     /// Returns whether the set has its compact form.
-    pub fn is_packed(&self) -> bool {
+    pub(crate) fn is_packed(&self) -> bool {
         matches!(self.0, Form::Packed(_))
     }
 
@@ -127,7 +127,7 @@ impl Zset {
     }
 
     /// Returns the score of a member.
-    pub fn score(&self, member: &[u8]) -> Option<f64> {
+    pub(crate) fn score(&self, member: &[u8]) -> Option<f64> {
         match &self.0 {
             Form::Packed(row) => row.find_pair(member).map(|(_, score)| unpacked(score)),
             Form::Ranked(list) => list.score(member),
@@ -135,7 +135,7 @@ impl Zset {
     }
 
     /// Returns the rank of a member, from 0.
-    pub fn rank(&self, member: &[u8]) -> Option<usize> {
+    pub(crate) fn rank(&self, member: &[u8]) -> Option<usize> {
         match &self.0 {
             Form::Packed(row) => {
                 let wanted = Stored::new(member);
@@ -146,7 +146,7 @@ impl Zset {
     }
 
     /// Returns the member with a rank, and its score.
-    pub fn member_at(&self, rank: usize) -> Option<(Element<'_>, f64)> {
+    pub(crate) fn member_at(&self, rank: usize) -> Option<(Element<'_>, f64)> {
         match &self.0 {
             Form::Packed(row) => Pairs(row.iter()).nth(rank).map(member),
             Form::Ranked(list) => list.walk(rank, false).next().map(ranked),
@@ -155,7 +155,7 @@ impl Zset {
 
     /// Returns the number of members, from the lowest on, for which `ahead` holds. `ahead` must
     /// hold up to some rank and for no member after it.
-    pub fn partition_point(&self, mut ahead: impl FnMut(&[u8], f64) -> bool) -> usize {
+    pub(crate) fn partition_point(&self, mut ahead: impl FnMut(&[u8], f64) -> bool) -> usize {
         match &self.0 {
             Form::Packed(row) => Pairs(row.iter()).map(member).take_while(|(m, s)| ahead(m, *s)).count(),
             Form::Ranked(list) => list.partition_point(ahead),
@@ -163,7 +163,7 @@ impl Zset {
     }
 
     /// Returns the members with ranks `from..to`, upwards, or downwards from the last of them.
-    pub fn members_in(
+    pub(crate) fn members_in(
         &self,
         from: usize,
         to: usize,
@@ -193,7 +193,7 @@ impl Zset {
     }
 
     /// Converts the compact form to the one for any number of members.
-    pub fn convert_to_hashtable(&mut self) {
+    pub(crate) fn convert_to_hashtable(&mut self) {
         if let Form::Packed(row) = &self.0 {
             let mut list = RankList::new();
             for (member, score) in Pairs(row.iter()).map(member) {
@@ -233,7 +233,7 @@ impl Zset {
     }
 
     /// Removes a member and returns its score.
-    pub fn remove(&mut self, member: &[u8]) -> Option<f64> {
+    pub(crate) fn remove(&mut self, member: &[u8]) -> Option<f64> {
         match &mut self.0 {
             Form::Packed(row) => {
                 let (name, score) = row.find_pair(member)?;
@@ -246,7 +246,7 @@ impl Zset {
     }
 
     /// Removes the members with ranks `from..to`. Returns their number.
-    pub fn remove_range(&mut self, from: usize, to: usize) -> usize {
+    pub(crate) fn remove_range(&mut self, from: usize, to: usize) -> usize {
         let to = to.min(self.len());
         if from >= to {
             return 0;
@@ -266,7 +266,7 @@ impl Zset {
     }
 
     /// See `Dict::scan`. The compact form is visited in one step.
-    pub fn scan(&self, cursor: u64, count: usize, mut visit: impl FnMut(&[u8], f64)) -> u64 {
+    pub(crate) fn scan(&self, cursor: u64, count: usize, mut visit: impl FnMut(&[u8], f64)) -> u64 {
         match &self.0 {
             Form::Packed(_) => {
                 self.members().for_each(|(m, s)| visit(&m, s));

@@ -60,7 +60,7 @@ struct Loading {
 
 /// What FUNCTION RESTORE does with the libraries that are there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RestorePolicy {
+pub(crate) enum RestorePolicy {
     /// They stay. Equal names are errors.
     Append,
     /// Those with equal names are replaced.
@@ -71,7 +71,7 @@ pub enum RestorePolicy {
 
 impl Function {
     /// Its name.
-    pub fn name(&self) -> &str {
+    pub(crate) fn name(&self) -> &str {
         self.script.name()
     }
 
@@ -81,24 +81,24 @@ impl Function {
     }
 
     /// What it declares about itself.
-    pub fn flags(&self) -> Vec<&'static str> {
+    pub(crate) fn flags(&self) -> Vec<&'static str> {
         self.script.flags.unwrap_or_default().names().collect()
     }
 }
 
 impl Libraries {
     /// All libraries, sorted by their names.
-    pub fn iter(&self) -> impl Iterator<Item = &Library> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Library> {
         self.by_name.values()
     }
 
     /// How many libraries and functions there are.
-    pub fn counts(&self) -> (usize, usize) {
+    pub(crate) fn counts(&self) -> (usize, usize) {
         (self.by_name.len(), self.functions.len())
     }
 
     /// Finds a function by its name in upper or lower case.
-    pub fn function(&self, name: &[u8]) -> Option<&Function> {
+    pub(crate) fn function(&self, name: &[u8]) -> Option<&Function> {
         let name = std::str::from_utf8(name).ok()?;
         match name.bytes().any(|b| b.is_ascii_uppercase()) {
             true => self.functions.get(&name.to_ascii_lowercase()),
@@ -107,13 +107,13 @@ impl Libraries {
     }
 
     /// The memory of the libraries outside of Lua, in bytes.
-    pub fn memory(&self) -> usize {
+    pub(crate) fn memory(&self) -> usize {
         let of = |library: &Library| size_of::<Library>() + library.name.len() + library.text.len();
         self.iter().map(of).sum::<usize>() + self.functions.capacity() * size_of::<(String, Function)>()
     }
 
     /// The memory of Lua for functions, in bytes.
-    pub fn lua_memory(&self) -> usize {
+    pub(crate) fn lua_memory(&self) -> usize {
         self.vm.as_ref().map_or(0, |vm| vm.memory())
     }
 
@@ -178,7 +178,12 @@ impl Libraries {
 impl Server<'_> {
     /// Loads a library, and returns its name. `is_trusted` means that it has been loaded before,
     /// perhaps by another server.
-    pub fn load_library(&mut self, text: &[u8], replaces: bool, is_trusted: bool) -> Result<String, String> {
+    pub(crate) fn load_library(
+        &mut self,
+        text: &[u8],
+        replaces: bool,
+        is_trusted: bool,
+    ) -> Result<String, String> {
         let (name, _) = shebang::of_library(text)?;
         if self.control.scripts.libraries.by_name.contains_key(&name) && !replaces {
             return Err(format!("Library '{name}' already exists"));
@@ -190,7 +195,7 @@ impl Server<'_> {
     }
 
     /// Loads the libraries of FUNCTION RESTORE. If there is an error, nothing changes.
-    pub fn restore_libraries(
+    pub(crate) fn restore_libraries(
         &mut self,
         texts: &[Vec<u8>],
         policy: RestorePolicy,
@@ -213,14 +218,14 @@ impl Server<'_> {
     }
 
     /// Deletes a library. Returns false if there is none of this name.
-    pub fn delete_library(&mut self, name: &[u8]) -> bool {
+    pub(crate) fn delete_library(&mut self, name: &[u8]) -> bool {
         let deleted = self.control.scripts.libraries.take(&String::from_utf8_lossy(name));
         self.data.other_changes += u64::from(deleted.is_some());
         deleted.is_some()
     }
 
     /// Deletes all libraries.
-    pub fn flush_libraries(&mut self) {
+    pub(crate) fn flush_libraries(&mut self) {
         self.control.scripts.libraries = Libraries::default();
         self.data.other_changes += 1;
     }

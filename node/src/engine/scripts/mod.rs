@@ -18,9 +18,9 @@ use crate::resp::Args;
 use access::FromScripts;
 use cache::Cache;
 
-pub use libraries::{Function, Libraries, Library, RestorePolicy};
+pub(crate) use libraries::RestorePolicy;
+pub use libraries::{Function, Libraries, Library};
 use running::Run;
-pub use running::RunningFunction;
 
 /// Everything that has to do with scripts.
 pub struct Scripts {
@@ -57,7 +57,7 @@ pub struct Script {
 
 impl Script {
     /// Its name in errors: the SHA-1 of a script, or the name of a function.
-    pub fn name(&self) -> &str {
+    pub(crate) fn name(&self) -> &str {
         &self.name
     }
 }
@@ -94,21 +94,21 @@ impl Default for Scripts {
 
 impl Scripts {
     /// Returns a script of the cache. `sha1` may be in upper case.
-    pub fn find(&self, sha1: &[u8]) -> Option<&Script> {
+    pub(crate) fn find(&self, sha1: &[u8]) -> Option<&Script> {
         let mut key: [u8; 40] = sha1.try_into().ok()?;
         key.make_ascii_lowercase();
         self.cache.find(&key)
     }
 
     /// Does what [`Scripts::compile`] does. The script then stays in the cache until SCRIPT FLUSH.
-    pub fn load(&mut self, text: &[u8]) -> Result<Script, String> {
+    pub(crate) fn load(&mut self, text: &[u8]) -> Result<Script, String> {
         let script = self.compile(text)?;
         self.cache.keep(&sha1_hex(text));
         Ok(script)
     }
 
     /// Returns a script, which is compiled if it is not in the cache.
-    pub fn compile(&mut self, text: &[u8]) -> Result<Script, String> {
+    pub(crate) fn compile(&mut self, text: &[u8]) -> Result<Script, String> {
         let sha1 = sha1_hex(text);
         if let Some(script) = self.cache.find(&sha1) {
             return Ok(script.clone());
@@ -144,7 +144,7 @@ impl Scripts {
     }
 
     /// The memory of Lua for scripts and for functions, in bytes.
-    pub fn vm_memory(&self) -> (usize, usize) {
+    pub(crate) fn vm_memory(&self) -> (usize, usize) {
         if let Some(vm) = self.vm.as_ref().filter(|_| self.run.is_none()) {
             vm.tidy();
         }
@@ -153,7 +153,7 @@ impl Scripts {
     }
 
     /// The memory of the cache outside of Lua, in bytes.
-    pub fn cache_memory(&self) -> usize {
+    pub(crate) fn cache_memory(&self) -> usize {
         // A number and a name belong to each script.
         let beside = size_of::<Compiled>() + 40;
         self.cache.memory() + self.cache.len() * beside

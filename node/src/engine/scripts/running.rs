@@ -68,7 +68,7 @@ impl Run {
 
 /// A function that takes long, as FUNCTION STATS shows it.
 #[derive(Debug)]
-pub struct RunningFunction<'r> {
+pub(crate) struct RunningFunction<'r> {
     /// The request that called it.
     pub request: Args<'r>,
     /// How long it has run.
@@ -78,7 +78,7 @@ pub struct RunningFunction<'r> {
 impl Call<'_> {
     /// Runs a script or a function, and writes its reply. The argument after the next one is the
     /// first key, and there are `keys` of them.
-    pub fn run_script(&mut self, script: &Script, keys: usize) {
+    pub(crate) fn run_script(&mut self, script: &Script, keys: usize) {
         if let Some(text) = self.refusal_of_script(script) {
             return self.reply.error(text);
         }
@@ -388,7 +388,7 @@ impl super::Scripts {
     }
 
     /// Returns the function that takes too long. The error is that of a script.
-    pub fn running_function(&self) -> Result<Option<RunningFunction<'_>>, &'static str> {
+    pub(crate) fn running_function(&self) -> Result<Option<RunningFunction<'_>>, &'static str> {
         match &self.run {
             Some(run) if !run.is_function => Err(run.busy_text()),
             Some(run) => {

@@ -49,7 +49,7 @@ pub fn is_alert(error: &io::Error) -> bool {
 }
 
 /// Whether an error comes from TLS, and not from the socket below it.
-pub fn is_tls_error(error: &io::Error) -> bool {
+pub(crate) fn is_tls_error(error: &io::Error) -> bool {
     error.get_ref().is_some_and(|inner| inner.is::<TlsError>())
 }
 

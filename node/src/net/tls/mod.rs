@@ -26,8 +26,9 @@ use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, ServerConfig, ServerConnection};
 
 pub(crate) use directives::Tls;
+pub use errors::is_alert;
+pub(crate) use errors::is_tls_error;
 pub(crate) use errors::log_failure;
-pub use errors::{is_alert, is_tls_error};
 use files::Identity;
 pub use files::judge_files;
 pub(crate) use session::Session;

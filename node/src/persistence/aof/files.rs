@@ -15,14 +15,14 @@ use crate::persistence::{InUse, NameLocks};
 
 /// The directory with the files.
 #[derive(Clone, Debug)]
-pub struct Directory {
+pub(crate) struct Directory {
     path: PathBuf,
     /// `appendfilename`: the names of all files begin with it.
     pub file: Vec<u8>,
 }
 
 /// Returns the text of a system error, without its number.
-pub fn reason(e: &io::Error) -> String {
+pub(crate) fn reason(e: &io::Error) -> String {
     let text = e.to_string();
     text.split(" (os error").next().unwrap_or(&text).to_owned()
 }
@@ -35,13 +35,13 @@ fn within(directory: &Path, name: &[u8]) -> PathBuf {
 impl Directory {
     /// Names the directory `name` in the working directory. Later changes of the working directory
     /// do not affect it.
-    pub fn new(name: &[u8], file: &[u8]) -> Self {
+    pub(crate) fn new(name: &[u8], file: &[u8]) -> Self {
         let path = Path::new(OsStr::from_bytes(name));
         Self { path: std::path::absolute(path).unwrap_or_else(|_| path.to_owned()), file: file.to_vec() }
     }
 
     /// The path of one of the files.
-    pub fn path_of(&self, name: &[u8]) -> PathBuf {
+    pub(crate) fn path_of(&self, name: &[u8]) -> PathBuf {
         within(&self.path, name)
     }
 
@@ -74,17 +74,12 @@ impl Directory {
 
     /// The path of a file beside the directory: older versions of Redis have their single file
     /// there, and a rewrite writes its temporary file there.
-    pub fn beside(&self, name: &[u8]) -> PathBuf {
+    pub(crate) fn beside(&self, name: &[u8]) -> PathBuf {
         self.path.with_file_name(OsStr::from_bytes(name))
     }
 
-    /// Returns the name of a file that gathers writes until the first rewrite is done.
-    pub fn temporary_incremental(&self) -> Vec<u8> {
-        [b"temp-", &self.file[..], b".incr"].concat()
-    }
-
     /// Creates the directory if it is missing.
-    pub fn create(&self) -> Result<(), String> {
+    pub(crate) fn create(&self) -> Result<(), String> {
         let created = match disk::create_dir(&self.path) {
             // Otherwise the directory could be lost in a power failure.
             Ok(()) => self.path.parent().map_or(Ok(()), disk::sync_names),
@@ -101,7 +96,7 @@ impl Directory {
 
     /// Reads the manifest, which is empty if there is no file. The error consists of lines for the
     /// log.
-    pub fn read_manifest(&self) -> Result<Manifest, Vec<String>> {
+    pub(crate) fn read_manifest(&self) -> Result<Manifest, Vec<String>> {
         let path = self.path_of(&[&self.file, &b".manifest"[..]].concat());
         match fs::read(&path) {
             Ok(content) => Manifest::parse(&content).map_err(|BadManifest { line, why }| {
@@ -126,7 +121,7 @@ impl Directory {
     }
 
     /// Replaces the manifest durably. After an error a start may find the old one or the new one.
-    pub fn save(&self, manifest: &Manifest) -> Result<(), String> {
+    pub(crate) fn save(&self, manifest: &Manifest) -> Result<(), String> {
         self.replace(manifest).and_then(|()| self.keep())
     }
 
@@ -184,7 +179,7 @@ impl Directory {
     }
 
     /// Opens a file for requests. With `is_new`, an existing file is emptied.
-    pub fn open(&self, name: &[u8], is_new: bool) -> Result<AppendedFile, String> {
+    pub(crate) fn open(&self, name: &[u8], is_new: bool) -> Result<AppendedFile, String> {
         let path = self.path_of(name);
         let opened = File::open_with(&path, OpenOptions::new().write(true).create(true).truncate(is_new));
         let synced = opened.and_then(|file| {
@@ -205,7 +200,7 @@ impl Directory {
     /// Takes over the single file of an older version of Redis, if there is one and nothing newer.
     /// After a crash in between, the next start completes the work. Returns whether there was such
     /// a file.
-    pub fn upgrade(&self, manifest: &mut Manifest) -> Result<bool, String> {
+    pub(crate) fn upgrade(&self, manifest: &mut Manifest) -> Result<bool, String> {
         let (old, new) = (self.beside(&self.file), self.path_of(&self.file));
         let is_interrupted = manifest.incremental.is_empty()
             && manifest.base.as_ref().is_some_and(|base| base.name == self.file)
@@ -230,7 +225,7 @@ impl Directory {
 /// The threads write one after the other, and then call fsync at the same time. So the file never
 /// has a gap: everything before a group has been written when the fsync of the group begins.
 #[derive(Debug)]
-pub struct AppendedFile {
+pub(crate) struct AppendedFile {
     file: File,
     path: PathBuf,
     /// The offset of the next group, or `None` after a failure.
@@ -250,13 +245,13 @@ impl AppendedFile {
     }
 
     /// Returns the size of the file, in bytes.
-    pub fn size(&self) -> io::Result<u64> {
+    pub(crate) fn size(&self) -> io::Result<u64> {
         Ok(self.file.metadata()?.len())
     }
 
     /// Writes a group when all groups before it are written, and makes it durable if `sync` is set.
     /// If writing fails, no part of the group stays in the file, and the groups after it fail too.
-    pub fn write(&self, at: u64, group: &[u8], sync: bool) -> io::Result<()> {
+    pub(crate) fn write(&self, at: u64, group: &[u8], sync: bool) -> io::Result<()> {
         let own = sync.then(|| self.open_again());
         let mut end = self.end();
         while end.is_some_and(|end| end != at) {
@@ -278,18 +273,18 @@ impl AppendedFile {
     }
 
     /// Makes the file durable, at least up to a length in bytes.
-    pub fn sync(&self, length: u64) -> io::Result<()> {
+    pub(crate) fn sync(&self, length: u64) -> io::Result<()> {
         self.make_durable(self.open_again(), length)
     }
 
     /// Continues after a failure: the next group is written at this offset. No other thread may be
     /// writing.
-    pub fn go_on_at(&self, at: u64) {
+    pub(crate) fn go_on_at(&self, at: u64) {
         *self.end() = Some(at);
     }
 
     /// Whether the disk may lack writes, because an fsync has failed.
-    pub fn lacks_writes(&self) -> bool {
+    pub(crate) fn lacks_writes(&self) -> bool {
         self.lacks_writes.load(Ordering::Relaxed)
     }
 

@@ -22,7 +22,7 @@ pub struct Part {
 
 impl Part {
     /// The name as text.
-    pub fn text(&self) -> String {
+    pub(crate) fn text(&self) -> String {
         String::from_utf8_lossy(&self.name).into_owned()
     }
 }
@@ -147,13 +147,13 @@ impl Manifest {
     }
 
     /// Takes a file of an older version of Redis as the base. `file` is `appendfilename`.
-    pub fn upgrade(&mut self, file: &[u8]) {
+    pub(crate) fn upgrade(&mut self, file: &[u8]) {
         self.base = Some(Part { name: file.to_vec(), seq: 1 });
         self.last_base = 1;
     }
 
     /// Adds an incremental file and returns it.
-    pub fn add_incremental(&mut self, file: &[u8]) -> &Part {
+    pub(crate) fn add_incremental(&mut self, file: &[u8]) -> &Part {
         self.last_incremental += 1;
         let name = [file, format!(".{}.incr.aof", self.last_incremental).as_bytes()].concat();
         self.incremental.push(Part { name, seq: self.last_incremental });
@@ -161,14 +161,14 @@ impl Manifest {
     }
 
     /// Removes the last incremental file, whose content was never needed.
-    pub fn drop_incremental(&mut self) -> Option<Part> {
+    pub(crate) fn drop_incremental(&mut self) -> Option<Part> {
         self.last_incremental -= i64::from(!self.incremental.is_empty());
         self.incremental.pop()
     }
 
     /// Replaces the old base, and all incremental files but the last `kept`, by a new base. The
     /// replaced files become history. `as_rdb` says in which form the base is written.
-    pub fn replace_base(&mut self, file: &[u8], as_rdb: bool, kept: usize) -> &Part {
+    pub(crate) fn replace_base(&mut self, file: &[u8], as_rdb: bool, kept: usize) -> &Part {
         self.history.splice(0..0, self.base.take());
         let replaced = self.incremental.len().saturating_sub(kept);
         self.history.splice(0..0, self.incremental.drain(..replaced));

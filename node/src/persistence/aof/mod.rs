@@ -8,6 +8,6 @@ pub(super) mod holes;
 mod manifest;
 mod reader;
 
-pub use files::{AppendedFile, Directory, reason};
+pub(crate) use files::{AppendedFile, Directory, reason};
 pub use manifest::{BadManifest, Manifest, Part};
 pub use reader::{AofReader, Damage};

@@ -194,7 +194,7 @@ impl AofReader {
     }
 
     /// Returns where the last request begins, in bytes from the start of the file.
-    pub fn start(&self) -> u64 {
+    pub(crate) fn start(&self) -> u64 {
         self.offset
     }
 

@@ -85,7 +85,7 @@ struct Reached {
 
 /// Writes on their way to the file, and all that is known of the file.
 #[derive(Debug)]
-pub struct Aof {
+pub(crate) struct Aof {
     state: State,
     /// Where the files are; absent until they are needed.
     directory: Option<Directory>,

@@ -123,20 +123,13 @@ impl Repair {
 }
 
 /// Plans the repair of the cluster that the node at `entry` (`host:port`) belongs to. Nothing is
-/// changed.
+/// changed. With the addresses of all further nodes, it also plans which nodes join, which are forgotten,
+/// and how masters and replicas are spread over the hosts.
 ///
 /// # Errors
-/// When a node does not answer, or the cluster was never finished.
-pub fn plan_repair(entry: &str, access: &Access, limits: &Limits) -> io::Result<Repair> {
-    plan_repair_among(entry, &[], access, limits)
-}
-
-/// Like [`plan_repair`]. With the addresses of all further nodes, it also plans which nodes join, which
-/// are forgotten, and how masters and replicas are spread over the hosts.
-///
-/// # Errors
-/// As [`plan_repair`]. Also when the nodes cannot become one cluster without a loss.
-pub fn plan_repair_among(
+/// When a node does not answer, the cluster was never finished, or the nodes cannot become one cluster
+/// without a loss.
+pub fn plan_repair(
     entry: &str,
     other_nodes: &[String],
     access: &Access,

@@ -50,7 +50,7 @@ impl Client {
     }
 
     /// Asks this node next.
-    pub fn turn_to(&mut self, node: usize) {
+    pub(crate) fn turn_to(&mut self, node: usize) {
         if std::mem::replace(&mut self.node, node % self.ports.len()) != self.node {
             self.connection = None;
         }
@@ -58,7 +58,7 @@ impl Client {
 
     /// Sends requests in one piece, and returns the last reply. Any error but INDOUBT says that
     /// nothing has happened.
-    pub fn call(&mut self, requests: &[&[&str]]) -> Answer {
+    pub(crate) fn call(&mut self, requests: &[&[&str]]) -> Answer {
         let mut answer = self.call_here(requests);
         if let Answer::Refused(error) = &answer
             && let Some(port) =

@@ -108,7 +108,7 @@ impl Network {
     }
 
     /// Returns the ports that a node announces: for clients, and for the bus.
-    pub fn ports(&self, at: usize) -> [u16; 2] {
+    pub(crate) fn ports(&self, at: usize) -> [u16; 2] {
         self.proxies[at].each_ref().map(Proxy::port)
     }
 

@@ -104,16 +104,6 @@ impl Work {
     }
 }
 
-impl Division {
-    /// Returns the sum of the largest share of each level. The processes wait for each other after
-    /// a level, so a search takes as long as the expansion of this number of states.
-    pub fn critical_states(&self) -> usize {
-        let depth = self.processes.iter().map(|work| work.levels.len()).max().unwrap_or(0);
-        let largest = |level| self.processes.iter().filter_map(|work| work.levels.get(level)).max().copied();
-        (0..depth).filter_map(largest).sum()
-    }
-}
-
 impl<M: Explorable> Search<'_, M> {
     /// Ends a search: each process gets the notes of the others, and learns what they have done.
     pub(super) fn division(&mut self, resumed_at: Option<usize>) -> io::Result<Division> {

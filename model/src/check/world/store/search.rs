@@ -3,8 +3,7 @@
 use std::io;
 
 use crate::check::explore::{
-    Division, Explorer, Identity, Mesh, Report, Resources, Searched, Shortage, Spread, Storage, StorageError,
-    Travels,
+    Explorer, Identity, Report, Resources, Searched, Shortage, Storage, StorageError, Travels,
 };
 use crate::check::world::World;
 
@@ -13,7 +12,7 @@ impl World {
     /// are those of [`World::explored`].
     ///
     /// # Errors
-    /// Those of [`World::explored_with`] and [`World::explored_together`].
+    /// Those of [`World::explored_with`] and [`Explorer::run_together`].
     pub fn searched(search: Explorer<'_, Self>, mut resources: Resources<'_>) -> io::Result<Searched<Self>> {
         let identity = search.model().identity_with(&resources);
         search.run_with(&mut resources, identity)
@@ -34,19 +33,6 @@ impl World {
     ) -> Result<(Report<Self>, Option<Shortage>), StorageError> {
         let searched = Self::searched(search, Resources { threads, storage: storage.clone(), mesh: None });
         searched.map(|it| (it.report, it.shortage)).map_err(|e| StorageError(e.to_string()))
-    }
-
-    /// Runs this process's share of a search, like [`Explorer::run_together`]. It is not generic for
-    /// the same reason as [`World::explored`].
-    ///
-    /// # Errors
-    /// Also if the world has a rule or properties of another crate, or exchangeable nodes and schedules.
-    pub fn explored_together(
-        search: Explorer<'_, Self>,
-        mesh: &mut dyn Mesh,
-        settings: &Spread,
-    ) -> io::Result<(Report<Self>, Division)> {
-        Self::searched(search, settings.with(mesh)).map(|it| (it.report, it.division))
     }
 
     /// Returns the identity of the world, if its states can go where these resources take them.

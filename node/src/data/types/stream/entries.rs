@@ -61,44 +61,49 @@ impl Entries {
     }
 
     /// Returns the number of blocks in which the entries are packed.
-    pub fn blocks(&self) -> usize {
+    pub(crate) fn blocks(&self) -> usize {
         self.blocks.len()
     }
 
     /// Returns the id of the first entry, or the lowest id if there is none.
-    pub fn first_id(&self) -> StreamId {
+    pub(crate) fn first_id(&self) -> StreamId {
         self.first_id
     }
 
     /// Returns the highest id that was ever in use. The next one must be higher.
-    pub fn last_id(&self) -> StreamId {
+    pub(crate) fn last_id(&self) -> StreamId {
         self.last_id
     }
 
     /// Returns the highest id that XDEL has deleted, or the lowest id if there is none.
-    pub fn max_deleted(&self) -> StreamId {
+    pub(crate) fn max_deleted(&self) -> StreamId {
         self.max_deleted
     }
 
     /// Returns how many entries were ever added.
-    pub fn added(&self) -> i64 {
+    pub(crate) fn added(&self) -> i64 {
         self.added
     }
 
     /// Returns whether one entry with this number of bytes can be stored.
-    pub fn can_store(size: usize) -> bool {
+    pub(crate) fn can_store(size: usize) -> bool {
         size <= MOST
     }
 
     /// Sets the highest id, and the other counters if they are given (XSETID).
-    pub fn set_last_id(&mut self, last_id: StreamId, added: Option<i64>, max_deleted: Option<StreamId>) {
+    pub(crate) fn set_last_id(
+        &mut self,
+        last_id: StreamId,
+        added: Option<i64>,
+        max_deleted: Option<StreamId>,
+    ) {
         self.last_id = last_id;
         self.added = added.unwrap_or(self.added);
         self.max_deleted = max_deleted.unwrap_or(self.max_deleted);
     }
 
     /// Returns the entries from `start` to `end`, including both.
-    pub fn range(&self, start: StreamId, end: StreamId) -> impl Iterator<Item = StreamEntry<'_>> {
+    pub(crate) fn range(&self, start: StreamId, end: StreamId) -> impl Iterator<Item = StreamEntry<'_>> {
         let entries = self.blocks.from(self.block_of(start)).flat_map(|(first, block)| block.entries(first));
         entries
             .filter(move |entry| !entry.is_deleted && entry.id >= start)
@@ -106,7 +111,7 @@ impl Entries {
     }
 
     /// Returns the entries from `start` to `end`, including both, the last one first.
-    pub fn range_back(&self, start: StreamId, end: StreamId) -> impl Iterator<Item = StreamEntry<'_>> {
+    pub(crate) fn range_back(&self, start: StreamId, end: StreamId) -> impl Iterator<Item = StreamEntry<'_>> {
         let entries = self.blocks.up_to(end).flat_map(|(first, block)| block.entries(first).rev());
         entries
             .filter(move |entry| !entry.is_deleted && entry.id <= end)
@@ -119,7 +124,7 @@ impl Entries {
     }
 
     /// Returns the entry with this id.
-    pub fn get(&self, id: StreamId) -> Option<StreamEntry<'_>> {
+    pub(crate) fn get(&self, id: StreamId) -> Option<StreamEntry<'_>> {
         self.range(id, id).next()
     }
 
@@ -149,7 +154,7 @@ impl Entries {
     }
 
     /// Deletes an entry. Returns whether there was one (t_stream.c `streamDeleteItem`).
-    pub fn delete(&mut self, id: StreamId) -> bool {
+    pub(crate) fn delete(&mut self, id: StreamId) -> bool {
         let (at, first_id) = {
             let mut entries = self.range(id, StreamId::MAX);
             let Some(entry) = entries.next().filter(|entry| entry.id == id) else { return false };
@@ -185,7 +190,7 @@ impl Entries {
     /// Removes entries from the start, at most `limit` of them. 0 means no limit. With `only_blocks`
     /// an entry goes only together with its whole block. Returns the number of removed entries
     /// (t_stream.c `streamTrim`).
-    pub fn trim(&mut self, keep: Keep, only_blocks: bool, limit: usize) -> usize {
+    pub(crate) fn trim(&mut self, keep: Keep, only_blocks: bool, limit: usize) -> usize {
         let before = self.len;
         while let Some((first, block)) = self.blocks.first() {
             let live = block.live();
@@ -271,7 +276,7 @@ impl Entries {
     }
 
     /// Returns an id for [`Keep::From`] that keeps exactly the entries that are there.
-    pub fn lowest(&self) -> StreamId {
+    pub(crate) fn lowest(&self) -> StreamId {
         self.blocks.first().map_or(StreamId::MAX, |(first, _)| first)
     }
 
@@ -286,7 +291,7 @@ impl Entries {
 
     /// Returns how many entries had been added up to `id`, if that is known (t_stream.c
     /// `streamEstimateDistanceFromFirstEverEntry`).
-    pub fn position(&self, id: StreamId) -> Option<i64> {
+    pub(crate) fn position(&self, id: StreamId) -> Option<i64> {
         let before_first = self.added.saturating_sub(self.len as i64);
         if self.added == 0 {
             return Some(0);

@@ -39,7 +39,7 @@ pub struct Consumer {
 
 impl Pending {
     /// Returns the name of the consumer that has the entry.
-    pub fn consumer(&self) -> &[u8] {
+    pub(crate) fn consumer(&self) -> &[u8] {
         &self.consumer
     }
 
@@ -51,12 +51,12 @@ impl Pending {
 
 impl Consumer {
     /// Returns the number of its pending entries.
-    pub fn pending_len(&self) -> usize {
+    pub(crate) fn pending_len(&self) -> usize {
         self.pending.len()
     }
 
     /// Returns the ids of its pending entries, from `id` on.
-    pub fn pending(&self, id: StreamId) -> impl Iterator<Item = StreamId> {
+    pub(crate) fn pending(&self, id: StreamId) -> impl Iterator<Item = StreamId> {
         self.pending.from(id).map(|(id, ())| id)
     }
 
@@ -70,7 +70,7 @@ impl Consumer {
 
 impl Group {
     /// Creates a group that has delivered the entries up to `last_id`.
-    pub fn new(last_id: StreamId, entries_read: Option<i64>) -> Self {
+    pub(crate) fn new(last_id: StreamId, entries_read: Option<i64>) -> Self {
         Self { last_id, entries_read, ..Self::default() }
     }
 
@@ -97,7 +97,7 @@ impl Group {
     }
 
     /// Notes that an entry is delivered. Only new entries count (t_stream.c `streamReplyWithRange`).
-    pub fn note_delivered(&mut self, entries: &Entries, id: StreamId) {
+    pub(crate) fn note_delivered(&mut self, entries: &Entries, id: StreamId) {
         if id > self.last_id {
             self.entries_read = match self.entries_read {
                 Some(read) if !entries.has_gap_from(id) => Some(read.saturating_add(1)),
@@ -120,7 +120,7 @@ impl Group {
 
     /// Returns how many entries the group has not delivered yet, if that is known (t_stream.c
     /// `streamReplyWithCGLag`).
-    pub fn lag(&self, entries: &Entries) -> Option<i64> {
+    pub(crate) fn lag(&self, entries: &Entries) -> Option<i64> {
         let read = match self.entries_read {
             _ if entries.is_empty() => return Some(0),
             // The count lacks the entries that were trimmed before their delivery.
@@ -132,34 +132,34 @@ impl Group {
     }
 
     /// Returns the number of pending entries.
-    pub fn pending_len(&self) -> usize {
+    pub(crate) fn pending_len(&self) -> usize {
         self.pending.len()
     }
 
     /// Returns the pending entries from `id` on.
-    pub fn pending(&self, id: StreamId) -> impl Iterator<Item = (StreamId, &Pending)> {
+    pub(crate) fn pending(&self, id: StreamId) -> impl Iterator<Item = (StreamId, &Pending)> {
         self.pending.from(id)
     }
 
     /// Returns the first and the last pending entry.
-    pub fn pending_ends(&self) -> Option<(StreamId, StreamId)> {
+    pub(crate) fn pending_ends(&self) -> Option<(StreamId, StreamId)> {
         Some((self.pending.first()?.0, self.pending.last()?.0))
     }
 
     /// Returns the last delivery of a pending entry.
-    pub fn get_pending(&self, id: StreamId) -> Option<&Pending> {
+    pub(crate) fn get_pending(&self, id: StreamId) -> Option<&Pending> {
         self.pending.get(id)
     }
 
     /// Notes another delivery of a pending entry to its consumer.
-    pub fn deliver_again(&mut self, id: StreamId, now: i64) {
+    pub(crate) fn deliver_again(&mut self, id: StreamId, now: i64) {
         if let Some(pending) = self.pending.get_mut(id) {
             (pending.delivered_ms, pending.count) = (now, pending.count.saturating_add(1));
         }
     }
 
     /// Returns the consumers, sorted by their names.
-    pub fn consumers(&self) -> impl ExactSizeIterator<Item = (&[u8], &Consumer)> {
+    pub(crate) fn consumers(&self) -> impl ExactSizeIterator<Item = (&[u8], &Consumer)> {
         self.consumers.iter().map(|(name, consumer)| (&**name, consumer))
     }
 
@@ -169,12 +169,12 @@ impl Group {
     }
 
     /// Returns the consumer with this name.
-    pub fn consumer(&self, name: &[u8]) -> Option<&Consumer> {
+    pub(crate) fn consumer(&self, name: &[u8]) -> Option<&Consumer> {
         self.consumers.get(name).map(|(_, consumer)| consumer)
     }
 
     /// Creates a consumer. Returns false if there is one of this name.
-    pub fn add_consumer(&mut self, name: &[u8], now: i64) -> bool {
+    pub(crate) fn add_consumer(&mut self, name: &[u8], now: i64) -> bool {
         let is_new = self.consumers.get(name).is_none();
         if is_new {
             let consumer = Consumer { seen_ms: now, ..Consumer::default() };
@@ -196,7 +196,7 @@ impl Group {
 
     /// Removes a consumer with its pending entries. Returns their number, or `None` if there is no
     /// such consumer.
-    pub fn remove_consumer(&mut self, name: &[u8]) -> Option<usize> {
+    pub(crate) fn remove_consumer(&mut self, name: &[u8]) -> Option<usize> {
         let consumer = self.consumers.remove(name)?;
         for id in consumer.pending(StreamId::MIN) {
             self.pending.remove(id);
@@ -229,7 +229,7 @@ impl Group {
     }
 
     /// Ends the delivery of an entry. Returns whether it was pending.
-    pub fn acknowledge(&mut self, id: StreamId) -> bool {
+    pub(crate) fn acknowledge(&mut self, id: StreamId) -> bool {
         let Some(pending) = self.pending.remove(id) else { return false };
         if let Some(consumer) = self.consumers.get_mut(&pending.consumer) {
             consumer.pending.remove(id);

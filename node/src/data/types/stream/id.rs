@@ -17,7 +17,7 @@ impl StreamId {
     pub const MAX: Self = Self { ms: u64::MAX, seq: u64::MAX };
 
     /// Returns the id that follows this one.
-    pub fn successor(self) -> Option<Self> {
+    pub(crate) fn successor(self) -> Option<Self> {
         match self.seq.checked_add(1) {
             Some(seq) => Some(Self { seq, ..self }),
             None => Some(Self { ms: self.ms.checked_add(1)?, seq: 0 }),
@@ -25,7 +25,7 @@ impl StreamId {
     }
 
     /// Returns the id before this one.
-    pub fn predecessor(self) -> Option<Self> {
+    pub(crate) fn predecessor(self) -> Option<Self> {
         match self.seq.checked_sub(1) {
             Some(seq) => Some(Self { seq, ..self }),
             None => Some(Self { ms: self.ms.checked_sub(1)?, seq: u64::MAX }),
@@ -39,12 +39,12 @@ impl StreamId {
     }
 
     /// Returns the id as files have it.
-    pub fn to_bytes(self) -> [u8; 16] {
+    pub(crate) fn to_bytes(self) -> [u8; 16] {
         (u128::from(self.ms) << 64 | u128::from(self.seq)).to_be_bytes()
     }
 
     /// Reads what [`StreamId::to_bytes`] returns.
-    pub fn from_bytes(bytes: [u8; 16]) -> Self {
+    pub(crate) fn from_bytes(bytes: [u8; 16]) -> Self {
         let both = u128::from_be_bytes(bytes);
         Self { ms: (both >> 64) as u64, seq: both as u64 }
     }

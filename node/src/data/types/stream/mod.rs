@@ -20,7 +20,8 @@ pub use block::StreamEntry;
 pub use entries::{Entries, Keep};
 pub use group::{Consumer, Group, Pending};
 pub use id::StreamId;
-pub use parts::{StreamBuilder, StreamPart, StreamParts, unpack};
+pub(crate) use parts::StreamBuilder;
+pub use parts::{StreamPart, StreamParts, unpack};
 
 /// A stream. It may be empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -72,7 +73,7 @@ impl PartialEq for Groups {
 
 impl Stream {
     /// Returns the groups, sorted by their names.
-    pub fn groups(&self) -> impl ExactSizeIterator<Item = (&[u8], &Group)> {
+    pub(crate) fn groups(&self) -> impl ExactSizeIterator<Item = (&[u8], &Group)> {
         self.groups.iter().map(|(name, group)| (&**name, &**group))
     }
 
@@ -86,7 +87,7 @@ impl Stream {
     }
 
     /// Returns the group with this name.
-    pub fn group(&self, name: &[u8]) -> Option<&Group> {
+    pub(crate) fn group(&self, name: &[u8]) -> Option<&Group> {
         Some(&self.groups[self.groups.find(name).ok()?].1)
     }
 
@@ -109,7 +110,7 @@ impl Stream {
     }
 
     /// Removes a group. Returns whether there was one of this name.
-    pub fn remove_group(&mut self, name: &[u8]) -> bool {
+    pub(crate) fn remove_group(&mut self, name: &[u8]) -> bool {
         self.groups.find(name).is_ok_and(|at| self.groups.remove(at).is_some())
     }
 

@@ -159,19 +159,19 @@ impl StreamParts {
 
 /// Puts a stream together from its parts.
 #[derive(Debug, Default)]
-pub struct StreamBuilder {
+pub(crate) struct StreamBuilder {
     stream: Stream,
     group: Option<(Arc<[u8]>, GroupReader)>,
 }
 
 impl StreamBuilder {
     /// The stream as far as it is there. The last group is missing.
-    pub fn stream(&self) -> &Stream {
+    pub(crate) fn stream(&self) -> &Stream {
         &self.stream
     }
 
     /// Adds the next part. Returns `None` if it is malformed or does not fit the others.
-    pub fn add(&mut self, part: StreamPart<'_>) -> Option<()> {
+    pub(crate) fn add(&mut self, part: StreamPart<'_>) -> Option<()> {
         match part {
             StreamPart::Block { first, listpack } => self.stream.entries.add_block(first, listpack),
             StreamPart::Head { len, last_id, max_deleted, added, .. } => {
@@ -202,7 +202,7 @@ impl StreamBuilder {
     }
 
     /// Returns the stream if it is whole. The builder begins another one.
-    pub fn finish(&mut self) -> Option<Stream> {
+    pub(crate) fn finish(&mut self) -> Option<Stream> {
         self.end_group()?;
         Some(std::mem::take(&mut self.stream))
     }
