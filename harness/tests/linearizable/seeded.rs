@@ -8,16 +8,15 @@ use slotproof_model::views::Mistake;
 
 use super::*;
 
-fn torture(shape: Shape, faults: &[Fault], (rounds, clusters): (u64, u8)) -> io::Result<Summary> {
-    let plan =
-        Plan { seed: 1, rounds, time: Duration::from_secs(3000), faults: faults.into(), clusters, shape };
+fn torture(shape: Shape, faults: &[Fault], seed: u64, (rounds, clusters): (u64, u8)) -> io::Result<Summary> {
+    let plan = Plan { seed, rounds, time: Duration::from_secs(3000), faults: faults.into(), clusters, shape };
     run(tool(), &plan, |line| eprintln!("{line}"), |_, _, _| Ok(()))
 }
 
 /// How long an outage takes is left to the command, because tests share their machine.
 fn passes(faults: &[Fault], sizes: (u64, u8)) -> io::Result<()> {
     let Summary { illegal, failures, .. } =
-        torture(Shape { node_timeout_ms: 2000, ..Shape::default() }, faults, sizes)?;
+        torture(Shape { node_timeout_ms: 2000, ..Shape::default() }, faults, 1, sizes)?;
     assert_eq!([illegal, failures].concat(), [""; 0]);
     Ok(())
 }
@@ -35,27 +34,42 @@ fn each_fault_leaves_legal_histories() -> io::Result<()> {
 }
 
 /// A series ends at its first illegal history.
-fn is_found(shape: Shape, faults: &[Fault]) -> io::Result<()> {
-    assert_ne!(torture(shape, faults, (20, 1))?.illegal, [""; 0], "{shape:?}");
+fn is_found(shape: Shape, faults: &[Fault], seed: u64) -> io::Result<()> {
+    assert_ne!(torture(shape, faults, seed, (20, 1))?.illegal, [""; 0], "{shape:?}");
     Ok(())
 }
 
 #[test]
 #[ignore = "slow"]
 fn it_fails_without_the_setting() -> io::Result<()> {
-    is_found(Shape { is_on: false, ..Shape::default() }, &[Fault::Isolated])
+    is_found(Shape { is_on: false, ..Shape::default() }, &[Fault::Isolated], 1)
 }
 
 #[test]
 #[ignore = "long: 60 s"]
 fn it_fails_for_each_seeded_fault_of_the_shell() -> io::Result<()> {
-    for (mistake, fault) in [
-        (Mistake::ReadsSkipGate, Fault::Forced),
-        (Mistake::ConfirmsBeforeFile, Fault::FullAndKilled),
-        (Mistake::DeposedMasterAnswers, Fault::Forced),
-        (Mistake::NameSurvivesPowerLoss, Fault::ShardPower),
+    for (mistake, fault, seed) in [
+        (Mistake::ReadsSkipGate, Fault::Forced, 1),
+        // With this seed each member syncs. Otherwise a restarted replica waits for the files of its master.
+        (Mistake::ConfirmsBeforeFile, Fault::FullAndKilled, 2),
+        (Mistake::DeposedMasterAnswers, Fault::Forced, 1),
     ] {
-        is_found(Shape { mistake: Some(mistake), ..Shape::default() }, &[fault])?;
+        is_found(Shape { mistake: Some(mistake), ..Shape::default() }, &[fault], seed)?;
     }
+    Ok(())
+}
+
+/// In a round of `torture` another member always has more, and their comparison hides this fault.
+#[test]
+#[ignore = "slow"]
+fn a_sole_member_serves_after_a_power_failure_if_its_name_survives() -> io::Result<()> {
+    let mut rig =
+        Rig::start(tool(), Shape { mistake: Some(Mistake::NameSurvivesPowerLoss), ..Shape::default() })?;
+    rig.process(3).kill();
+    has_members(&rig, &[0])?;
+    insist(&rig, &["SET", &key(), "1"])?;
+    rig.cut_power(0, None)?;
+    rig.process(0).restart()?;
+    assert_eq!(insist(&rig, &["GET", &key()])?, bulk("1"), "without the fault, the shard stops");
     Ok(())
 }

@@ -40,7 +40,7 @@ pub enum Fault {
     DiskLost,
     /// The files of a node can't grow.
     DiskFull,
-    /// The files of a replica can't grow, and a moment later its whole shard is killed.
+    /// The files of a replica can't grow, and a moment later its whole shard is killed. The replicas start first.
     FullAndKilled,
     /// A node is lost permanently. It is forgotten, and a new one takes its place.
     Replaced,
@@ -180,7 +180,10 @@ impl Strike<'_> {
                 self.rig.node(replica).fill_disk()?;
                 self.last(1);
                 self.kill(&members);
-                self.start(&members)?;
+                // A master that starts at once shows that it has more, and hides what a replica has confirmed.
+                self.start(replicas)?;
+                self.last(30);
+                self.start(&[master])?;
             }
             Fault::Replaced => return self.replace(victim, shard),
             Fault::LastCopy | Fault::ShardPower => {
