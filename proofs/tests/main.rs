@@ -49,6 +49,7 @@ mod snippets;
 mod stages;
 mod state_sets;
 mod tables;
+mod time_limits;
 mod unsaved_votes;
 mod views;
 mod walks;

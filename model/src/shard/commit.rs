@@ -141,7 +141,7 @@ pub enum Reading {
 /// A master drops a silent member without telling it. So a replica with readers sends its time to the master,
 /// which [grants](crate::views::Gate::may_grant_lease) a lease from that time on. The lease
 /// [ends](crate::views::Watch::lease_ms) before the master can go on alone, however late it arrives.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ReadLease {
     granted: Range<i64>,
     asked_ms: i64,

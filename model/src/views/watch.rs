@@ -136,7 +136,12 @@ impl Watch {
     /// Returns the length of a [lease](crate::shard::commit::ReadLease). The rest of the time for which a master
     /// waits for that member allows for the cron that invalidates its clients' caches, and for the clocks' rates.
     pub fn lease_ms(node_timeout_ms: Millis) -> Millis {
-        longest_lag_ms(node_timeout_ms) * 3 / 4
+        Self::longest_lag_ms(node_timeout_ms) * 3 / 4
+    }
+
+    /// Returns how long a member may leave a mark unconfirmed.
+    pub fn longest_lag_ms(node_timeout_ms: Millis) -> Millis {
+        patience_ms(0, node_timeout_ms).min(node_timeout_ms).min(LONGEST_LAG_MS)
     }
 
     /// Whether the shell has to look again at each acknowledgement or message, and not only at its cron.
@@ -327,7 +332,7 @@ impl Watch {
             *awaited = latest;
         }
         feed.is_some_and(|feed| !feed.is_online)
-            || facts.now - awaited.1 > longest_lag_ms(facts.node_timeout_ms)
+            || facts.now - awaited.1 > Self::longest_lag_ms(facts.node_timeout_ms)
     }
 
     /// Returns the replicas that are ready to become members. One that I suspect would depose me, and one that
@@ -384,11 +389,6 @@ impl Watch {
 /// How long a master waits for a member.
 fn member_patience(facts: &Facts<'_>) -> Millis {
     patience_ms(0, facts.node_timeout_ms).min(facts.node_timeout_ms)
-}
-
-/// How long a member may leave a mark unconfirmed.
-fn longest_lag_ms(node_timeout_ms: Millis) -> Millis {
-    patience_ms(0, node_timeout_ms).min(node_timeout_ms).min(LONGEST_LAG_MS)
 }
 
 /// A promise stops the shard until the next view, so no node gives one for a ballot that it cannot win.
