@@ -112,7 +112,7 @@ fn clients_need_their_users_and_functions(program: &Program) -> io::Result<()> {
         load(target, result)?;
     }
     target.ask("ACL SETUSER default -acl|list")?;
-    says(&tool_on(&cluster, &format!("{PLAN} --crashes 0 --verbose"))?.success()?, &["+acl|list"]);
+    all_name(&cluster, &[PLAN, RESHARD], "+acl|list")?;
     source.ask("ACL SETUSER monitor on >secret +info")?;
     target.ask("ACL SETUSER default +@all")?;
     tool_on(&cluster, &format!("{RESHARD} --migration key-by-key"))?.success()?;
