@@ -461,7 +461,7 @@ ledger! {
         handover_replicas_streams: ("handover-replicas-streams", 0, 4_797, 75, "") => "slow",
         handover_journal: ("handover-journal", 0, 52_560, 37, "") => "slow",
         handover_journal_shard: ("handover-journal-shard", 0, 141_004, 87, "") => "long: 30 s",
-        handover_replicas_snapshots: ("handover-replicas-snapshots", 0, 29_248, 96, "") => "slow",
+        handover_replicas_snapshots: ("handover-replicas-snapshots", 0, 29_276, 96, "") => "slow",
         handover_replicas_no_files: ("handover-replicas-no-files", 0, 25_062, 84, "") => "slow",
         handover_streams_death: ("handover-streams-death", 0, 22_165, 100, "") => "slow",
         atomic_valkey_streams: ("atomic-valkey-streams", 0, 16_952, 37, ""),
