@@ -217,11 +217,8 @@ fn large_values_move_in_parts_while_clients_change_them() {
     assert_eq!(digests(&target), before);
 }
 
-#[test]
-fn a_large_stream_keeps_its_groups_at_the_target_its_replica_and_in_its_files() {
-    let (source, mut target) = pair(Node::start(""), Node::start("--appendonly yes"));
-    let mut replica = Node::start("");
-    replica.follow(&target, &source);
+/// Writes a stream of more than 1 MiB, in which deleted entries are pending.
+fn write_large_stream(source: &Node) {
     let mut client = source.client();
     (1..=30).for_each(|n| drop(client.run(&format!("XADD {{a}}x {n} f {}", "v".repeat(50_000)))));
     for request in [
@@ -234,6 +231,14 @@ fn a_large_stream_keeps_its_groups_at_the_target_its_replica_and_in_its_files() 
     ] {
         assert!(!client.run(request).starts_with('-'), "{request}");
     }
+}
+
+#[test]
+fn a_large_stream_keeps_its_groups_at_the_target_its_replica_and_in_its_files() {
+    let (source, mut target) = pair(Node::start(""), Node::start("--appendonly yes"));
+    let mut replica = Node::start("");
+    replica.follow(&target, &source);
+    write_large_stream(&source);
     let groups = |node: &Node| {
         let mut client = node.client();
         client.run("READONLY");

@@ -27,7 +27,7 @@ use slotproof_model::{Slot, SlotSet, key_slot};
 use super::containers::record::Record;
 use super::containers::slot_map::SlotMap;
 use super::set_aside::{SetAside, Unevictable};
-use super::{Keyspace, Str, Usage, UseNote, Value, ValueRef};
+use super::{Keyspace, Str, StreamParts, Usage, UseNote, Value, ValueRef};
 use large::{LargeValue, Outline, ValuePart};
 use owed::Owed;
 use rest::lock;
@@ -41,6 +41,9 @@ pub(crate) trait SnapshotSink: std::fmt::Debug + Send {
     /// Takes a key whose value is large. The value follows in parts. Other keys may come between
     /// them, but no second large value.
     fn start_value(&mut self, key: &[u8], outline: Outline, expiry: Option<i64>, used: Option<UseNote>);
+
+    /// Sees a large stream just before [`SnapshotSink::start_value`], and may take some of its parts out.
+    fn before_stream(&mut self, _key: &[u8], _parts: &mut StreamParts) {}
 
     /// Takes the next part of the large value.
     fn add_part(&mut self, part: ValuePart<'_>);

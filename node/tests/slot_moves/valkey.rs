@@ -1,6 +1,7 @@
 //! Valkey's protocol, with a real Valkey as source, as target, and as the master of a replica.
 
 use super::stage::{A, JOB, KEYS, Node, content, fill, pair, say};
+use super::write_large_stream;
 
 #[test]
 #[ignore = "needs Valkey 9.1 in SLOTPROOF_VALKEY"]
@@ -87,4 +88,23 @@ fn valkey_cli_reshards_with_a_hand_over() {
     assert!(!said.contains("failed"), "{said}");
     source.succeeds("handover");
     assert_eq!(target.run("GET {b}stays"), "\"1\"");
+}
+
+#[test]
+#[ignore = "needs Valkey 9.1 in SLOTPROOF_VALKEY"]
+fn a_large_stream_keeps_its_groups_at_valkey() {
+    let (ours, valkey) = pair(Node::start(""), Node::valkey(""));
+    write_large_stream(&ours);
+    // Valkey also shows when a consumer last got an entry.
+    let shown = |node: &Node| {
+        let text = node.run("XINFO STREAM {a}x FULL COUNT 0");
+        let words = Vec::from_iter(text.split_once("last-generated-id").expect("a stream").1.split(", "));
+        let is_extra = |at: usize| words[at.saturating_sub(1)..=at].contains(&"\"active-time\"");
+        Vec::from_iter((0..words.len()).filter(|at| !is_extra(*at)).map(|at| words[at].to_owned())).join(", ")
+    };
+    let before = shown(&ours);
+    assert!(before.contains("[\"5-0\", \"d\", :7, :9]"), "a deleted entry is pending");
+    ours.migrate(&valkey);
+    ours.succeeds("valkey");
+    assert!(shown(&valkey) == before, "{:?}", shown(&valkey).split_once("groups").map(|it| it.1));
 }

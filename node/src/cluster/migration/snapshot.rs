@@ -7,6 +7,7 @@
 //! | other strings | SET with PXAT |
 //! | collections | RESTORE |
 //! | large values | APPEND, RPUSH, SADD, HMSET, ZADD or XADD for each part |
+//! | the groups of a large stream | one RESTORE before its entries |
 //! | hashes with expiring fields | HMSET, and HPEXPIREAT, which needs Redis 7.4 or Valkey 9 |
 //!
 //! Writes wait in memory while the keys of their slot are sent. So a hand-over copies its slots in
@@ -18,7 +19,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use slotproof_model::{SLOTS, Slot, SlotSet, key_slot};
 
 use crate::data::{
-    EncodingLimits, Outline, Progress, SetAside, SnapshotSink, StreamPart, UseNote, ValuePart, ValueRef,
+    EncodingLimits, Outline, Progress, SetAside, SnapshotSink, StreamPart, StreamParts, UseNote, ValuePart, ValueRef,
 };
 use crate::engine::Server;
 use crate::persistence::Requests;
@@ -239,6 +240,17 @@ impl SnapshotSink for Encoder {
             _ => self.parts.whole_key(key, value, expiry, &self.limits),
         }
         if self.is_full() {
+            self.weigh();
+        }
+    }
+
+    /// Only RESTORE gives Valkey the time of a consumer, or a pending entry that is deleted. So the groups
+    /// come first, in a stream without entries.
+    fn before_stream(&mut self, key: &[u8], parts: &mut StreamParts) {
+        if !self.in_blocks
+            && let Some(groups) = parts.take_groups()
+        {
+            self.parts.whole_key(key, ValueRef::Stream(&groups), None, &self.limits);
             self.weigh();
         }
     }

@@ -218,7 +218,10 @@ impl LargeValue {
         to: &mut dyn SnapshotSink,
     ) -> Option<bool> {
         if !std::mem::replace(&mut self.is_begun, true) {
-            let Self { key, outline, expiry, used, .. } = self;
+            let Self { key, outline, expiry, used, source, .. } = self;
+            if let Source::Stream(parts) = source {
+                to.before_stream(key, parts);
+            }
             match self.field_expiry {
                 Some(earliest) => to.start_expiring_hash(key, outline.size(), earliest, *expiry, *used),
                 None => to.start_value(key, *outline, *expiry, *used),

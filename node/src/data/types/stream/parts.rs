@@ -98,6 +98,15 @@ impl StreamParts {
         Self { stream, has_head: false, group: None, has_consumers: false, consumer: None }
     }
 
+    /// Takes the groups out before the first part. Returns them in a stream without entries, or `None`
+    /// if there are none.
+    pub(crate) fn take_groups(&mut self) -> Option<Stream> {
+        let mut alone = Stream { groups: std::mem::take(&mut self.stream.groups), ..Stream::default() };
+        // No group has read more entries than its stream has had.
+        alone.entries.set_last_id(StreamId::MIN, Some(self.stream.entries.added()), None);
+        (!alone.groups.is_empty()).then_some(alone)
+    }
+
     /// Hands the next parts to `to`, up to 128 small ones at once. Returns false if there are none.
     pub fn hand_over(&mut self, to: &mut dyn FnMut(StreamPart<'_>)) -> bool {
         if let Some((first, block)) = self.stream.entries.blocks.pop_first() {
