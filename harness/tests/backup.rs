@@ -114,7 +114,7 @@ fn keys_of_redis_8_come_back() -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "needs Redis 8.8"]
+#[ignore = "needs Redis 8.8 and Valkey"]
 fn idempotent_producers_are_left_out_only_with_consent() -> io::Result<()> {
     let cluster = formed(&redis_8(), 1, &["--appendonly", "yes", "--appendfsync", "always"])?;
     let (node, address) = (&cluster.nodes[0], entry(&cluster));
@@ -127,29 +127,27 @@ fn idempotent_producers_are_left_out_only_with_consent() -> io::Result<()> {
         }
         Ok(copy)
     };
+    let other = formed(&valkey(), 1, &[])?;
     node.ask("XADD stream * idmp field")?;
-    let harmless = copy_of_log()?;
-    let harmless_dump = saved(&cluster)?;
-    node.ask("XCFGSET stream IDMP-DURATION 3600")?;
-    for directory in [saved(&cluster)?, copy_of_log()?] {
-        node.ask("FLUSHALL")?;
-        refused(&["restore", &address, name(directory.path())], "Add --skip-producers");
-    }
-    done(&["restore", &address, name(harmless_dump.path())])?;
-    node.ask("XADD stream IDMP producer 1 * f v")?;
+    done(&["restore", &entry(&other), name(copy_of_log()?.path())])?;
+    node.ask("XCFGSET stream IDMP-DURATION 86400")?;
+    let message = "XADD stream IDMP producer 1 * f v";
+    let id = node.ask(message)?;
     let (dump, requests) = (saved(&cluster)?, copy_of_log()?);
     node.ask("BGREWRITEAOF")?;
     cluster.wait("the rewrite has ended", |_| Ok(!log.join("appendonly.aof.1.incr.aof").exists()))?;
     for directory in [dump, requests, copy_of_log()?] {
         node.ask("FLUSHALL")?;
-        let restore = ["restore", &address, name(directory.path()), "--skip-producers"];
+        done(&["restore", &address, name(directory.path())])?;
+        assert_eq!([node.ask(message)?, node.ask("XLEN stream")?], [id.clone(), Value::Int(2)]);
+        other.nodes[0].ask("FLUSHALL")?;
+        let restore = ["restore", &entry(&other), name(directory.path()), "--skip-producers"];
         refused(&restore[..3], "Add --skip-producers");
-        assert_eq!(node.ask("DBSIZE")?, Value::Int(0));
+        assert_eq!(other.nodes[0].ask("DBSIZE")?, Value::Int(0));
         done(&restore)?;
-        assert_eq!(node.ask("XLEN stream")?, Value::Int(2));
+        assert_eq!(other.nodes[0].ask("XLEN stream")?, Value::Int(2));
     }
-    node.ask("FLUSHALL")?;
-    done(&["restore", &address, name(harmless.path())]).map(drop)
+    Ok(())
 }
 
 #[test]

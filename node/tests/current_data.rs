@@ -3,6 +3,7 @@
 mod common;
 mod files;
 pub(crate) mod peers;
+mod producers;
 
 use std::process::Command;
 
@@ -112,8 +113,7 @@ XPENDING x g -> [:0, (nil), (nil), (nil)]",
 fn what_only_masters_may_send_is_refused_for_clients() {
     play(
         &start(&[]),
-        "XADD x IDMP producer id * f v -> -ERR this server has no idempotent producers of streams (IDMP, IDMPAUTO)
-XCFGSET x IDMP-MAXSIZE 5 -> -ERR this server has no idempotent producers of streams (IDMP, IDMPAUTO)
+        "XIDMPRECORD x producer message 1-1 -> -ERR only a master may send 'xidmprecord' to this server
 TRIMSLOTS RANGES 1 0 16383 -> -ERR only a master may send 'trimslots' to this server
 CLUSTER FLUSHSLOT 0 -> -ERR only a master may send 'cluster|flushslot' to this server",
     );

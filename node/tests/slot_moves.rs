@@ -255,3 +255,17 @@ fn a_large_stream_keeps_its_groups_at_the_target_its_replica_and_in_its_files() 
     target.has_settled();
     assert_eq!(groups(&target), before);
 }
+
+/// The requests of an idempotent producer for a small stream and for a large one.
+const MESSAGES: [&str; 2] = ["XADD {a}small IDMP p 1 * f v", "XADD {a}x IDMP p 1 * f v"];
+
+#[test]
+fn idempotent_producers_move_with_their_streams() {
+    let (source, target) = pair(Node::start("--stream-idmp-duration 86400"), Node::start(""));
+    write_large_stream(&source);
+    let ids = MESSAGES.map(|request| source.run(request));
+    assert!(ids.iter().all(|id| id.ends_with("-0\"")), "{ids:?}");
+    source.migrate(&target);
+    source.succeeds("handover");
+    assert_eq!(MESSAGES.map(|request| target.run(request)), ids);
+}

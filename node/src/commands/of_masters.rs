@@ -9,27 +9,12 @@ use crate::engine::Call;
 use crate::resp::parse_i64;
 
 /// The commands of this family.
-pub(super) const SPECS: &[Spec] = &[
-    Spec::new("trimslots", -5, "write", "keyspace write slow dangerous", checked!(trimslots)).about(
+pub(super) const SPECS: &[Spec] =
+    &[Spec::new("trimslots", -5, "write", "keyspace write slow dangerous", checked!(trimslots)).about(
         "server",
         "8.4.0",
         "Deletes the keys of slots that a master of Redis has given away.",
-    ),
-    Spec::new("xcfgset", -2, "write fast", "write stream fast", checked!(skip_producers))
-        .keys(1, 1, 1, "RW update")
-        .about(
-            "stream",
-            "8.6.0",
-            "Is skipped if a master of Redis sends it: there are no idempotent producers.",
-        ),
-    Spec::new("xidmprecord", 5, "write denyoom fast", "write stream fast", checked!(skip_producers))
-        .keys(1, 1, 1, "RW update")
-        .about(
-            "stream",
-            "8.6.0",
-            "Is skipped if a master of Redis sends it: there are no idempotent producers.",
-        ),
-];
+    )];
 
 /// The subcommand of CLUSTER.
 pub(super) const FLUSHSLOT: Spec = Spec::new(
@@ -45,18 +30,7 @@ pub(super) const FLUSHSLOT: Spec = Spec::new(
     "<slot> [ASYNC|SYNC]: deletes the keys of a slot, if a master of Valkey sends it.",
 );
 
-/// The error for a client that relies on idempotent producers.
-pub(super) const NO_PRODUCERS: &str = "this server has no idempotent producers of streams (IDMP, IDMPAUTO)";
-
-fn skip_producers(call: &mut Call<'_>) -> Outcome {
-    if !call.session().repeats {
-        return Err(NO_PRODUCERS.into());
-    }
-    call.reply.ok();
-    Ok(())
-}
-
-fn only_for_masters(call: &Call<'_>) -> Outcome {
+pub(super) fn only_for_masters(call: &Call<'_>) -> Outcome {
     let name = call.command.full_name;
     call.session()
         .repeats

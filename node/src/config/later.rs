@@ -5,6 +5,8 @@
 
 use super::Kind::{Address, Int, List, Memory, Text, Word, Words, YesNo};
 use super::{Config, Directive, Kind, key};
+use crate::data::Window;
+use crate::resp::parse_i64;
 
 const INT: i64 = i32::MAX as i64;
 const LONG: i64 = i64::MAX;
@@ -18,7 +20,18 @@ const SLOT_STATS: Directive = Directive {
     ..idle("cluster-slot-stats-enabled", Words(&["no", "yes", "cpu", "net", "mem"]), "no")
 };
 
+const IDMP_SECONDS: Directive =
+    Directive { used: true, ..idle("stream-idmp-duration", Int(1, 86400), "100") };
+const IDMP_MESSAGES: Directive =
+    Directive { used: true, ..idle("stream-idmp-maxsize", Int(1, 10000), "100") };
+
 impl Config {
+    /// Returns the window that a stream gets with its first idempotent producer.
+    pub(crate) fn idempotence_window(&self) -> Window {
+        let number = |directive| parse_i64(self.value(directive)).unwrap_or(1).unsigned_abs();
+        Window { seconds: number(&IDMP_SECONDS), messages: number(&IDMP_MESSAGES) }
+    }
+
     /// Whether the time and the bytes of commands are counted for each slot.
     pub(crate) fn counts_slot_loads(&self) -> bool {
         self.value(&SLOT_STATS)
@@ -28,7 +41,7 @@ impl Config {
 }
 
 /// The directives that Redis 7.0 does not have, and those that it only tolerates in a file. Only
-/// `cluster-slot-stats-enabled` has an effect here.
+/// those with a constant of their own have an effect here.
 #[rustfmt::skip]
 pub static LATER_DIRECTIVES: &[Directive] = &[
     idle("active-defrag-cycle-us", Int(0, 100_000), "500"),
@@ -99,8 +112,8 @@ pub static LATER_DIRECTIVES: &[Directive] = &[
     idle("slot-migration-max-failover-repl-bytes", Text, "0"),
     idle("slowlog-entry-max-argc", Int(2, INT), "32"),
     idle("slowlog-entry-max-string-len", Memory(1, LONG), "128"),
-    idle("stream-idmp-duration", Int(1, 86400), "100"),
-    idle("stream-idmp-maxsize", Int(1, 10000), "100"),
+    IDMP_SECONDS,
+    IDMP_MESSAGES,
     idle("tls-auth-clients-user", Word(&["off", "CN", "URI"]), "off"),
     idle("tls-auto-reload-interval", Int(0, INT), "0"),
     idle("unixsocketgroup", Text, ""),

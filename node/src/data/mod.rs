@@ -26,6 +26,7 @@ mod garbage;
 mod glob;
 mod hashed_key;
 mod moving;
+mod producers;
 mod random;
 mod set_aside;
 mod snapshot;
@@ -60,10 +61,11 @@ pub(crate) use stale::Cause;
 pub use types::hash::Hash;
 pub use types::list::{End, List};
 pub use types::set::Set;
-pub(crate) use types::stream::StreamBuilder;
 pub use types::stream::{
-    Consumer, Entries, Group, Keep, Pending, Stream, StreamEntry, StreamId, StreamPart, StreamParts, unpack,
+    Consumer, Entries, Group, Keep, Pending, Producers, Stream, StreamEntry, StreamId, StreamPart,
+    StreamParts, unpack,
 };
+pub(crate) use types::stream::{StreamBuilder, Window};
 pub use types::value::{EncodingLimits, Str, StrRef, Typed, Value, ValueRef};
 pub(crate) use types::value::{WrongType, typed};
 pub use types::zset::Zset;
@@ -134,6 +136,7 @@ pub struct Keyspace {
     expired: u64,
     /// The hashes that have fields with an expiry.
     schedule: Schedule,
+    with_producers: producers::WithProducers,
     /// The number of fields that have expired.
     expired_fields: u64,
     /// The requests that delete those fields, if deleted keys are recorded.
@@ -187,6 +190,7 @@ impl Keyspace {
             next_expiry: Vec::new(),
             expired: 0,
             schedule: Schedule::default(),
+            with_producers: producers::WithProducers::default(),
             expired_fields: 0,
             dropped_fields: Vec::new(),
             hasher: hashed_key::hasher(),
@@ -514,6 +518,10 @@ impl Keyspace {
         self.preserve_value(slot, found);
         let next = match &content {
             Content::Value(Value::Hash(hash)) => hash.next_expiry(),
+            Content::Value(Value::Stream(stream)) if stream.producers.is_some() => {
+                self.note_producers(key);
+                None
+            }
             _ => None,
         };
         self.schedule.set(slot, key, next);

@@ -65,7 +65,9 @@ impl Server<'_> {
         // out.
         let first = self.control.stats.expire_cut as usize % self.data.dbs.len();
         let (last, ahead) = self.data.dbs.split_at_mut(first);
+        let window = self.control.config.idempotence_window();
         for db in ahead.iter_mut().chain(last) {
+            db.expire_messages_cycle(now, window);
             while !is_cut && db.expire_cycle(now, BETWEEN_LOOKS) == BETWEEN_LOOKS {
                 is_cut = begun.elapsed() > most;
             }

@@ -415,9 +415,11 @@ impl Server<'_> {
         self.start_dump_in(Dialect::default(), fields, wake)
     }
 
-    /// Returns whether a hash has a field with an expiry. A dump then needs a [`Dialect`].
-    pub(crate) fn has_expiring_fields(&self) -> bool {
-        self.data.dbs.iter().any(|db| db.expiring_hashes() > 0)
+    /// Returns the form of a dump for a reader of this dialect, or `None` if every server reads the dump.
+    pub(crate) fn dialect_of_dump(&self, reader: Dialect) -> Option<Dialect> {
+        let dbs = &self.data.dbs;
+        let for_producers = dbs.iter().any(|db| db.has_producers()).then_some(Dialect::Redis8);
+        for_producers.or(dbs.iter().any(|db| db.expiring_hashes() > 0).then_some(reader))
     }
 
     /// Like [`Server::start_dump`], with the form that hashes with expiring fields get.
@@ -428,7 +430,7 @@ impl Server<'_> {
         wake: Arc<Notify>,
     ) -> Dump {
         let position = self.stream_fields();
-        let dialect = self.has_expiring_fields().then_some(dialect);
+        let dialect = self.dialect_of_dump(dialect);
         let control = &*self.control;
         let yes = |key| control.config.yes(key);
         let mut file = RdbFile::in_dialect(

@@ -153,16 +153,6 @@ impl RdbLoad {
                 }
                 Item::Field { name, value } => self.field(server, &name, &value),
                 Item::End => {
-                    let streams = self.reader.idempotent_streams();
-                    if streams > 0 && !self.rules.only_checks {
-                        if let Some(offline) = &mut server.control.offline {
-                            offline.omissions.push(format!("the idempotent producers of {streams} streams"));
-                        }
-                        server.control.log.warning(&format!(
-                            "Streams with idempotent producers (XADD with IDMP) in the file: {streams}. Their \
-                             entries are loaded, but this server refuses such requests of clients"
-                        ));
-                    }
                     if !self.rules.only_checks {
                         server.control.saves.journals.loaded = Some(self.covered.take());
                     }

@@ -10,7 +10,7 @@ use super::opcode::{EXPIRY_MS, FREQUENCY, IDLE};
 use super::read::Reader;
 use super::support::lacking;
 use super::write::Output;
-use super::{Dialect, UNFOLDED, kind};
+use super::{Dialect, UNFOLDED, has_producers, kind};
 use crate::data::containers::record::Content;
 use crate::data::{EncodingLimits, HashedKey, NewKey, StreamId, UseNote, Value, ValueRef};
 use crate::resp::parse_i64;
@@ -34,13 +34,13 @@ pub(crate) fn entries_of_block(block: &[u8]) -> Option<(StreamId, &[u8])> {
     (block.len() <= MAX_BLOCK).then(|| (StreamId::from_bytes(*first), listpack))
 }
 
-/// Adds a key to a block that is not full. Returns false if the key is too large for any block.
+/// Adds a key to a block that is not full. Returns false if no block can hold the key.
 pub(crate) fn add_to_block(
     block: &mut Vec<u8>,
     (key, value, expiry): (&[u8], ValueRef<'_>, Option<i64>),
     limits: &EncodingLimits,
 ) -> bool {
-    if matches!(value, ValueRef::Str(text) if text.len() > FULL_BLOCK) {
+    if matches!(value, ValueRef::Str(text) if text.len() > FULL_BLOCK) || has_producers(value) {
         return false;
     }
     let start = block.len();

@@ -1,7 +1,7 @@
 //! Writes an RDB file of version 10, which redis-server 7.0 can read (rdb.c `rdbSaveRio`): a
 //! header, fields about the file, each database with its keys, an end mark and a checksum.
 //!
-//! A file that has hashes with expiring fields needs the later version of a [`Dialect`].
+//! A file that has expiring fields or idempotent producers needs the later version of a [`Dialect`].
 //!
 //! The file is written in parts: [`RdbFile::take`] returns what is ready, and only its checksum is
 //! kept. Keys of several databases may come in any order. Each time the database changes, the file
@@ -56,7 +56,7 @@ impl RdbFile {
         Self::in_dialect(None, compress, checksum, limits)
     }
 
-    /// Like [`RdbFile::new`]. `dialect` is present if the file will have hashes with expiring fields.
+    /// Like [`RdbFile::new`]. `dialect` is present if the data of the file will need it.
     pub(crate) fn in_dialect(
         dialect: Option<Dialect>,
         compress: bool,

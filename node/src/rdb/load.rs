@@ -259,7 +259,6 @@ pub struct RdbReader {
     used: Option<UseNote>,
     /// The time from which the current hash counts the expiry of its fields.
     earliest: i64,
-    idempotent_streams: u64,
     /// The memory that a value may take, and what the current one has left of it, in bytes.
     max_value: usize,
     room: usize,
@@ -285,7 +284,6 @@ impl RdbReader {
             expiry: None,
             used: None,
             earliest: 0,
-            idempotent_streams: 0,
             max_value: usize::MAX,
             room: usize::MAX,
         }
@@ -315,11 +313,6 @@ impl RdbReader {
     /// Returns the bytes that arrived after the end of the file.
     pub fn rest(&self) -> &[u8] {
         &self.input[self.start..]
-    }
-
-    /// Returns how many streams had messages of idempotent producers, which are not loaded.
-    pub fn idempotent_streams(&self) -> u64 {
-        self.idempotent_streams
     }
 
     /// Returns whether the file has ended.
@@ -646,7 +639,6 @@ impl RdbReader {
         if extent.left == 0 {
             let Some((left, parts)) = stream.next_run() else {
                 let value = stream.finish().ok_or_else(malformed)?.into_value();
-                self.idempotent_streams += u64::from(stream.has_producers);
                 self.consume(len);
                 return Ok(self.end_key(Some(value)));
             };

@@ -2,8 +2,8 @@
 //! checksum (cluster.c `createDumpPayload`, `verifyDumpPayload`; rdb.c `rdbSaveStringObject`).
 //!
 //! Format: type byte, value, RDB version (2 bytes, little-endian), CRC64 of everything before it (8
-//! bytes, little-endian). Values are written like Redis 7.0 writes them, and only a hash with
-//! expiring fields needs a later version. `support.rs` says which versions and types are read.
+//! bytes, little-endian). Values are written like Redis 7.0 writes them, and only expiring fields and
+//! idempotent producers need a later version. `support.rs` says which versions and types are read.
 
 mod block;
 mod crc64;
@@ -30,7 +30,7 @@ pub use load::{BadFile, Item, RdbReader};
 pub(crate) use seal::{Piece, Sealer};
 pub(crate) use support::Dialect;
 
-/// The RDB version of Redis 7.0, which is written unless a field of a hash expires.
+/// The RDB version of Redis 7.0, which is written unless the data needs a later [`Dialect`].
 pub const RDB_VERSION: u16 = 10;
 
 /// The field of a file that names an open import of slots, with the words of its ESTABLISH.
@@ -167,6 +167,10 @@ pub(crate) fn has_expiring_fields(value: ValueRef<'_>) -> bool {
     Hash::of(value).is_some_and(|hash| hash.next_expiry().is_some())
 }
 
+fn has_producers(value: ValueRef<'_>) -> bool {
+    matches!(value, ValueRef::Stream(stream) if stream.producers().is_some())
+}
+
 /// Like [`dump`], with another size up to which values are compressed without restriction.
 fn dump_folded(
     value: ValueRef<'_>,
@@ -177,9 +181,12 @@ fn dump_folded(
     mut bytes: Vec<u8>,
 ) -> Vec<u8> {
     bytes.clear();
-    let mut output = write::Output { folded, ..write::Output::new(bytes, compress, limits, dialect) };
+    let later =
+        has_producers(value).then_some(Dialect::Redis8).or(has_expiring_fields(value).then_some(dialect));
+    let mut output =
+        write::Output { folded, ..write::Output::new(bytes, compress, limits, later.unwrap_or(dialect)) };
     output.value(value);
-    sealed_as(if has_expiring_fields(value) { dialect.version() } else { RDB_VERSION }, output.bytes)
+    sealed_as(later.map_or(RDB_VERSION, Dialect::version), output.bytes)
 }
 
 /// Adds the version and the checksum to a payload.

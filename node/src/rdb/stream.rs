@@ -3,16 +3,13 @@
 //! A stream consists of runs. A run has entries of equal structure, and their number is known before
 //! it. So a file can be read in slices, like other values.
 //!
-//! Two parts of the later formats are skipped: when a consumer last got an entry, and what Redis
-//! remembers of idempotent producers. Released entries go to the consumer with the empty name.
+//! Two parts of the later formats are skipped: when a consumer last got an entry, and the counts of
+//! idempotent messages. Released entries go to the consumer with the empty name.
 
 use super::kind;
 use super::load::Part;
 use super::read::{ELEMENT, Reader};
-use crate::data::{Stream, StreamBuilder, StreamId, StreamPart};
-
-/// For how many seconds Redis remembers the messages of a producer by default, and how many of them.
-const PRODUCER_DEFAULTS: [u64; 2] = [100, 100];
+use crate::data::{Producers, Stream, StreamBuilder, StreamId, StreamPart, Window};
 
 /// What the entries of a run are.
 #[derive(Clone, Copy, Debug)]
@@ -56,8 +53,9 @@ pub(super) struct StreamReader {
     groups: u64,
     /// How many producers are not read yet.
     producers: u64,
-    /// Whether the stream remembers messages of idempotent producers, or has settings of its own for them.
-    pub(super) has_producers: bool,
+    /// The producers so far, and the name of the last one.
+    remembered: Producers,
+    producer: Vec<u8>,
 }
 
 impl StreamReader {
@@ -72,7 +70,8 @@ impl StreamReader {
             consumers: 0,
             groups: 0,
             producers: 0,
-            has_producers: false,
+            remembered: Producers::default(),
+            producer: Vec::new(),
         }
     }
 
@@ -150,20 +149,25 @@ impl StreamReader {
                     self.builder.release(reader.id()?)?;
                 }
                 Run::Producers => {
-                    self.has_producers =
-                        [reader.plain_length()?, reader.plain_length()?] != PRODUCER_DEFAULTS;
+                    let window = Window { seconds: reader.plain_length()?, messages: reader.plain_length()? };
+                    let is_valid = Window::SECONDS.contains(&window.seconds)
+                        && Window::MESSAGES.contains(&window.messages);
+                    self.remembered = is_valid.then(|| Producers::new(window))?;
                     self.producers = reader.plain_length()?;
                 }
                 Run::Producer => {
-                    reader.string()?;
+                    self.producer = reader.string()?.to_vec();
                     self.pending = reader.plain_length()?;
                 }
                 Run::Messages => {
-                    self.has_producers = true;
-                    reader.string()?;
-                    reader.skip_numbers(2)?;
+                    reader.charge(2 * ELEMENT)?;
+                    let (name, id) = (reader.string()?, reader.long_id()?);
+                    self.remembered.record(&self.producer, &name, id);
                 }
-                Run::Totals => reader.skip_numbers(2)?,
+                Run::Totals => {
+                    reader.skip_numbers(2)?;
+                    self.builder.add(StreamPart::Producers(Some(&self.remembered)))?;
+                }
             }
         }
         Some(())

@@ -15,8 +15,8 @@ pub(super) const fn is_readable(version: u16) -> bool {
     matches!(version, 1..=14 | VALKEY_9)
 }
 
-/// The form in which hashes with expiring fields are written. Version 10 has none, and neither server
-/// reads that of the other one.
+/// The form of data for which version 10 has none: hashes with expiring fields, and streams with
+/// idempotent producers. Neither server reads that of the other one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Dialect {
     /// Version 12, which Redis reads since 7.4.
@@ -24,19 +24,22 @@ pub(crate) enum Dialect {
     Redis,
     /// Version 80, which Valkey reads since 9.0.
     Valkey,
+    /// Version 13, which Redis reads since 8.6. It alone has idempotent producers.
+    Redis8,
 }
 
 impl Dialect {
-    /// Returns the version of data that has such hashes.
+    /// Returns the version of data that needs this form.
     pub(super) fn version(self) -> u16 {
         match self {
             Self::Redis => 12,
+            Self::Redis8 => 13,
             Self::Valkey => VALKEY_9,
         }
     }
 }
 
-/// Returns the first bytes of a file. `dialect` is present if it has hashes with expiring fields.
+/// Returns the first bytes of a file. `dialect` is present if version 10 has no form for its data.
 pub(super) fn header(dialect: Option<Dialect>) -> Vec<u8> {
     match dialect.map_or(RDB_VERSION, Dialect::version) {
         VALKEY_9 => format!("VALKEY{VALKEY_9:03}").into_bytes(),

@@ -7,8 +7,8 @@ use super::read::{ELEMENT, LIST_ELEMENT};
 use super::{Dialect, UNFOLDED, kind, lzf, opcode, ziplist};
 use crate::data::containers::listpack::Writer;
 use crate::data::{
-    EncodingLimits, Hash, List, Outline, Set, StrRef, Stream, StreamId, StreamPart, UseNote, ValuePart,
-    ValueRef, Zset,
+    EncodingLimits, Hash, List, Outline, Producers, Set, StrRef, Stream, StreamId, StreamPart, UseNote,
+    ValuePart, ValueRef, Zset,
 };
 use crate::resp::{parse_i64, score_text};
 
@@ -102,7 +102,7 @@ impl<'a> Output<'a> {
     /// Begins a hash of which some fields expire, none before `earliest`.
     pub(super) fn start_expiring_hash(&mut self, len: usize, earliest: i64) {
         match self.dialect {
-            Dialect::Redis => {
+            Dialect::Redis | Dialect::Redis8 => {
                 self.kind(kind::HASH_METADATA);
                 self.bytes.extend_from_slice(&earliest.to_le_bytes());
             }
@@ -113,7 +113,7 @@ impl<'a> Output<'a> {
 
     /// Writes a field of such a hash.
     pub(super) fn expiring_field(&mut self, field: &[u8], value: &[u8], expiry: Option<i64>, earliest: i64) {
-        if self.dialect == Dialect::Redis {
+        if self.dialect != Dialect::Valkey {
             self.number(expiry.map_or(0, |when| when.abs_diff(earliest) + 1));
         }
         self.part(ValuePart::Field(field, value));
@@ -180,6 +180,7 @@ impl<'a> Output<'a> {
             Outline::Set(size) => (kind::SET, size),
             Outline::Hash(size) => (kind::HASH, size),
             Outline::Zset(size) => (kind::ZSET_2, size),
+            Outline::Stream(blocks) if self.dialect == Dialect::Redis8 => (kind::STREAM_LISTPACKS_4, blocks),
             Outline::Stream(blocks) => (kind::STREAM_LISTPACKS_2, blocks),
         };
         self.kind(kind);
@@ -243,11 +244,35 @@ impl<'a> Output<'a> {
             StreamPart::Consumers(count) => self.len(count),
             StreamPart::Consumer { name, seen_ms, pending } => {
                 self.string(name);
-                self.bytes.extend_from_slice(&seen_ms.to_le_bytes());
+                // The later form also says when the consumer last got an entry, which is not kept.
+                for _ in 0..1 + usize::from(self.dialect == Dialect::Redis8) {
+                    self.bytes.extend_from_slice(&seen_ms.to_le_bytes());
+                }
                 self.len(pending);
             }
             StreamPart::Owned(id) => self.bytes.extend_from_slice(&id.to_bytes()),
+            StreamPart::Producers(producers) if self.dialect == Dialect::Redis8 => {
+                self.producers(producers.unwrap_or(&Producers::default()));
+            }
+            StreamPart::Producers(_) => {}
         }
+    }
+
+    fn producers(&mut self, producers: &Producers) {
+        self.number(producers.window().seconds);
+        self.number(producers.window().messages);
+        self.len(producers.iter().len());
+        for (producer, messages) in producers.iter() {
+            self.string(producer);
+            self.len(messages.len());
+            for (id, name) in messages {
+                self.string(name);
+                self.id(id);
+            }
+        }
+        // Redis counts all messages and all duplicates for XINFO. These counts are not kept.
+        self.len(producers.messages());
+        self.len(0);
     }
 
     /// Writes an id as two numbers.

@@ -283,8 +283,9 @@ impl Server<'_> {
         let handshake = |place: Place| &self.control.clients[place].handshake;
         let Some(contents) = waiting.first().map(|&place| handshake(place).wants) else { return };
         // Replicas of Redis and of Valkey cannot share a dump that has hashes with expiring fields.
-        let (dialect, is_common) = (self.control.clients[waiting[0]].dialect, !self.has_expiring_fields());
-        let reads = |place: Place| is_common || self.control.clients[place].dialect == dialect;
+        let dialect = self.control.clients[waiting[0]].dialect;
+        let form = self.dialect_of_dump(dialect);
+        let reads = |place: Place| self.dialect_of_dump(self.control.clients[place].dialect) == form;
         let takers: Vec<Place> =
             waiting.into_iter().filter(|&place| handshake(place).wants == contents && reads(place)).collect();
         let Some(shared) = self.control.this.upgrade() else { return };

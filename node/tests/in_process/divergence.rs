@@ -27,7 +27,7 @@ const SMALL_LIMITS: [(&str, &str); 5] = [
 ];
 
 /// The writes that a node refuses if a client sends them.
-const ONLY_FROM_MASTERS: [&str; 4] = ["cluster|flushslot", "trimslots", "xcfgset", "xidmprecord"];
+const ONLY_FROM_MASTERS: [&str; 3] = ["cluster|flushslot", "trimslots", "xidmprecord"];
 
 /// The time at which a master begins, in milliseconds.
 const START_MS: i64 = 4_000_000_000_000;

@@ -1,7 +1,7 @@
 //! Valkey's protocol, with a real Valkey as source, as target, and as the master of a replica.
 
 use super::stage::{A, JOB, KEYS, Node, content, fill, pair, say};
-use super::write_large_stream;
+use super::{MESSAGES, write_large_stream};
 
 #[test]
 #[ignore = "needs Valkey 9.1 in SLOTPROOF_VALKEY"]
@@ -107,4 +107,17 @@ fn a_large_stream_keeps_its_groups_at_valkey() {
     ours.migrate(&valkey);
     ours.succeeds("valkey");
     assert!(shown(&valkey) == before, "{:?}", shown(&valkey).split_once("groups").map(|it| it.1));
+}
+
+#[test]
+#[ignore = "needs Valkey 9.1 in SLOTPROOF_VALKEY"]
+fn a_stream_with_idempotent_producers_does_not_leave_for_valkey() {
+    for request in MESSAGES {
+        let (ours, valkey) = pair(Node::start("--stream-idmp-duration 86400"), Node::valkey(""));
+        write_large_stream(&ours);
+        let id = ours.run(request);
+        ours.migrate(&valkey);
+        ours.fails("");
+        assert_eq!(ours.run(request), id);
+    }
 }

@@ -16,9 +16,6 @@ use super::{RestoreOptions, folders, load, memory, misplaced, plain};
 use crate::admin::manager::{Console, bytes, counted, failed, ranges_text, set_of};
 use crate::admin::readiness::key_name;
 
-const PRODUCERS: &str = "it has streams with idempotent producers, which a restore can't keep. An XADD with IDMP \
-    that a client repeats would add its entry again. Add --skip-producers to accept that, or let Redis load the file";
-
 /// A backup whose files are whole.
 pub(super) struct Contents<'d> {
     directory: &'d Path,
@@ -47,6 +44,7 @@ pub(super) struct Notes {
 pub(super) struct Needs {
     pub(super) last_database: usize,
     pub(super) has_expiring_fields: bool,
+    pub(super) has_producers: bool,
     /// The size of the longest string or element.
     pub(super) longest: usize,
     /// The size of each slot in the files. It needs more than this in memory.
@@ -57,6 +55,7 @@ impl Needs {
     fn add(&mut self, database: usize, entry: &Entry) {
         self.last_database = self.last_database.max(database);
         self.has_expiring_fields |= entry.has_expiring_fields();
+        self.has_producers |= entry.has_producers();
         self.longest = self.longest.max(entry.longest);
         self.slot_bytes[entry.slot] += entry.stored_bytes;
     }
@@ -73,13 +72,8 @@ pub(super) fn library_name(text: &[u8]) -> String {
 pub(super) fn omissions(shard: &Shard, summary: &Summary) -> Vec<String> {
     let misplaced =
         (summary.misplaced, "key", "of slots that its master did not own. The copy of a slot's owner counts");
-    let idempotent = (
-        summary.idempotent_streams,
-        "stream",
-        "with idempotent producers. A restore leaves the producers out, and needs --skip-producers for that",
-    );
     let further = (summary.further_bytes, "byte", "after its end. A restore ignores that, as a server does");
-    let found = [misplaced, idempotent, further].into_iter().filter(|(count, ..)| *count > 0);
+    let found = [misplaced, further].into_iter().filter(|(count, ..)| *count > 0);
     found
         .map(|(count, thing, rest)| format!("{} has {} {rest}", shard.file, counted(count as usize, thing)))
         .collect()
@@ -123,6 +117,7 @@ impl<'d> Contents<'d> {
         let (max_value, max_request) = (memory::max_value(), memory::max_request());
         let mut needs = Needs { slot_bytes: vec![0; SLOTS.into()], ..Needs::default() };
         let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as i64;
+        shards.iter_mut().for_each(|it| it.producers_at_ms = (!options.skip_producers).then_some(now_ms));
         let mut libraries = BTreeMap::new();
         let mut meter = Meter::start(console, "Reading the keys", manifest::size(&shards));
         // The slots of which a file has keys, and those of which several have.
@@ -150,11 +145,6 @@ impl<'d> Contents<'d> {
             own.iter().filter(|slot| !used.insert(*slot)).for_each(|slot| _ = shared.insert(slot));
             has_its_keys(shard, &summary, options.skip_misplaced || options.take_misplaced || is_plain)
                 .map_err(|why| at(&directory.join(&shard.file), why))?;
-            let has_producers =
-                summary.idempotent_streams > 0 || shard.loaded.as_ref().is_some_and(|it| it.had_producers);
-            if has_producers && !options.skip_producers {
-                return Err(at(&directory.join(&shard.file), PRODUCERS));
-            }
             warnings.extend(omissions(shard, &summary));
             holders.extend((summary.misplaced > 0 && !options.skip_misplaced).then_some(position));
             for text in summary.libraries {

@@ -140,6 +140,10 @@ impl Entry {
         matches!(self.value(), ValueRef::Hash(hash) if hash.next_expiry().is_some())
     }
 
+    pub(super) fn has_producers(&self) -> bool {
+        matches!(self.value(), ValueRef::Stream(stream) if stream.producers().is_some())
+    }
+
     /// Whether the key has expired at this time, or all its fields have.
     pub(super) fn has_expired(&self, now_ms: i64) -> bool {
         self.expiry.is_some_and(|at| at <= now_ms)
@@ -154,7 +158,6 @@ pub(super) struct Summary {
     pub(super) keys: u64,
     pub(super) misplaced: u64,
     pub(super) libraries: Vec<Vec<u8>>,
-    pub(super) idempotent_streams: u64,
     /// The number of bytes after its end, which a server ignores.
     pub(super) further_bytes: u64,
 }
@@ -316,7 +319,10 @@ pub(super) fn read(
                 summary.misplaced += 1;
             }
             Some(Item::Key { key, .. }) if !wanted.contains(key_slot(&key)) => summary.keys += 1,
-            Some(Item::Key { db, key, value, expiry, .. }) => {
+            Some(Item::Key { db, key, mut value, expiry, .. }) => {
+                if let Value::Stream(stream) = &mut value {
+                    stream.forget_messages(shard.producers_at_ms);
+                }
                 let entry = Entry::new(key, value, expiry, reader.offset() - start);
                 (database, bytes) = (db, bytes + entry.bytes);
                 summary.keys += 1;
@@ -331,11 +337,7 @@ pub(super) fn read(
             }
             Some(Item::End) => {
                 let further_bytes = count_rest(&path, reader.rest().chain(file))?;
-                return Ok(Summary {
-                    idempotent_streams: reader.idempotent_streams(),
-                    further_bytes,
-                    ..summary
-                });
+                return Ok(Summary { further_bytes, ..summary });
             }
             Some(Item::Field { .. } | Item::Sizes { .. } | Item::Empty { .. }) => {}
         }

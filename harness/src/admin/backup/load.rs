@@ -8,7 +8,7 @@ use slotproof_model::nodes_conf;
 use slotproof_node::offline::{Files, write_dump};
 use tempfile::TempDir;
 
-use super::file::{Source, read_error, visit_requests};
+use super::file::{Source, read_error};
 use super::folders::{Data, Server, unusable_log};
 use super::kinds::name_of;
 use super::manifest::{Loaded, Shard, at};
@@ -67,26 +67,7 @@ fn load(
             .iter()
             .map(|what| format!("Like a node that starts from {name}, the restore leaves out {what}")),
     );
-    let had_producers = omissions.iter().any(|what| what.contains("idempotent producers"))
-        || matches!(&files, Files::AppendOnly { parts, .. } if parts.iter().any(|part| names_producer(part)));
-    Ok(Loaded { dump, source_bytes: inputs.bytes, had_producers })
-}
-
-/// Whether a part of an append-only file has a request of an idempotent producer. The loader skips the
-/// producer in such a request without a report.
-fn names_producer(part: &Path) -> bool {
-    let (Ok(mut file), mut is_found) = (Source::open(part), false) else { return false };
-    visit_requests(&mut file, &mut |request| {
-        // The options of XADD end at the id, which is the first word with a digit and a dash.
-        let is_id = |word: &[u8]| word.first().is_some_and(u8::is_ascii_digit) && word.contains(&b'-');
-        let mut options = request.iter().skip(2).take_while(|word| !is_id(word));
-        let is_idmp = |word: &[u8]| word.get(..4).is_some_and(|it| it.eq_ignore_ascii_case(b"idmp"));
-        is_found = request.is(0, "xidmprecord")
-            || request.is(0, "xcfgset")
-            || request.is(0, "xadd") && options.any(is_idmp);
-        (!is_found).then_some(())
-    });
-    is_found
+    Ok(Loaded { dump, source_bytes: inputs.bytes })
 }
 
 /// Returns a temporary dump of all data in append-only files, if a server can load them.

@@ -52,6 +52,9 @@ pub(super) struct Shard {
     /// The keys of other slots that count too, by [`name_hash`](super::file::name_hash).
     #[serde(skip)]
     pub(super) taken: HashSet<u64>,
+    /// The messages of idempotent producers that are recent at this time are read. Without a time none is.
+    #[serde(skip)]
+    pub(super) producers_at_ms: Option<i64>,
 }
 
 /// What the node's loader has made of a server's files.
@@ -59,8 +62,6 @@ pub(super) struct Loaded {
     /// A temporary file without a name. Its order of keys differs in each run.
     pub(super) dump: File,
     pub(super) source_bytes: u64,
-    /// Whether the loader has left out the idempotent producers of a stream.
-    pub(super) had_producers: bool,
 }
 
 impl Shard {
@@ -77,6 +78,7 @@ impl Shard {
             keys: None,
             loaded: None,
             taken: HashSet::new(),
+            producers_at_ms: None,
         }
     }
 

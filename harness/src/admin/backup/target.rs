@@ -226,6 +226,12 @@ fn can_hold(node: &mut Peer, needs: &Needs, share: u64) -> io::Result<()> {
             "the backup has hash fields that expire, and {address} has no such fields. It needs Slotproof, Redis 7.4 or Valkey 9"
         )));
     }
+    if needs.has_producers && node.call(&["COMMAND", "INFO", "XCFGSET"])? == Value::Array(vec![Value::Nil]) {
+        return Err(failed(format!(
+            "the backup has streams with idempotent producers, and {address} has no such producers. It needs Slotproof or \
+             Redis 8.6. Add --skip-producers to accept that a repeated XADD adds its entry again"
+        )));
+    }
     match Reading::of_info(node)?.number("maxmemory") {
         Some(limit @ 1..) if share > limit => Err(failed(format!(
             "the keys of {address} need more than {}, and its maxmemory is {}",

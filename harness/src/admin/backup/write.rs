@@ -55,6 +55,11 @@ impl Pipeline<'_> {
 pub(super) fn write(master: &mut Master, entries: &[&Entry]) -> io::Result<()> {
     let mut pipeline = Pipeline { peer: &mut master.peer, requests: Vec::new(), bytes: 0 };
     for entry in entries {
+        if entry.has_producers() {
+            // Slotproof 0.1.3 has this command, but would drop the producers. It alone does not miss the key.
+            pipeline.add([b"XCFGSET", master.drafts[&entry.slot].as_bytes()])?;
+            pipeline.send()?;
+        }
         // No request creates a pending entry that is deleted from its stream.
         let limit = if matches!(entry.value(), ValueRef::Stream(_)) { master.max_bulk } else { MAX_PAYLOAD };
         if entry.bytes <= limit && !entry.has_expiring_fields() {

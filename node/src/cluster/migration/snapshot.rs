@@ -19,7 +19,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use slotproof_model::{SLOTS, Slot, SlotSet, key_slot};
 
 use crate::data::{
-    EncodingLimits, Outline, Progress, SetAside, SnapshotSink, StreamPart, StreamParts, UseNote, ValuePart, ValueRef,
+    EncodingLimits, Outline, Progress, SetAside, SnapshotSink, StreamPart, StreamParts, UseNote, ValuePart,
+    ValueRef,
 };
 use crate::engine::Server;
 use crate::persistence::Requests;

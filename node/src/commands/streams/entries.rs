@@ -1,10 +1,10 @@
 //! The entries of streams: XADD, XDEL, XLEN, XRANGE, XREVRANGE, XSETID and XTRIM.
 
 use super::ids::{NewId, id, ids, new_id, range_end, range_start};
+use super::producers::Idempotent;
 use super::references::{References, acknowledge_everywhere};
 use super::reply_entries;
 use crate::commands::collections::{Outcome, Refusal, int};
-use crate::commands::of_masters::NO_PRODUCERS;
 use crate::commands::text;
 use crate::data::{Entries, EventKind, Keep, Stream, StreamId};
 use crate::engine::Call;
@@ -48,8 +48,7 @@ struct Options {
     needs_stream: bool,
     id: NewId,
     references: Option<References>,
-    /// Whether a master of Redis has named an idempotent producer (IDMP, IDMPAUTO).
-    has_producer: bool,
+    idempotent: Option<Idempotent>,
 }
 
 /// Parses a number that must not be negative. `text` is the error for a negative one.
@@ -63,7 +62,7 @@ impl Options {
     fn parse(call: &Call<'_>, adds: bool) -> Result<(Self, usize), Refusal> {
         let args = call.args;
         let mut options =
-            Self { trim: None, needs_stream: false, id: NewId::Any, references: None, has_producer: false };
+            Self { trim: None, needs_stream: false, id: NewId::Any, references: None, idempotent: None };
         let (mut limit, mut i) = (None, 2);
         while i < args.len() {
             let (by_len, has_more) = (args.is(i, "maxlen"), i + 1 < args.len());
@@ -86,16 +85,18 @@ impl Options {
                 limit = Some(natural(&args[i], "The LIMIT argument must be >= 0.")?);
             } else if let Some(option) = References::parse(args, i).filter(|_| options.references.is_none()) {
                 options.references = Some(option);
-            } else if adds && (args.is(i, "idmp") || args.is(i, "idmpauto")) {
-                if !call.session().repeats {
-                    return Err(NO_PRODUCERS.into());
+            } else if adds && let Some(parsed) = Idempotent::parse(args, i) {
+                if options.idempotent.is_some() {
+                    return Err("syntax error, IDMP/IDMPAUTO specified multiple times".into());
                 }
-                options.has_producer = true;
-                i += 1 + usize::from(args.is(i, "idmp"));
+                (options.idempotent, i) = parsed.map(|(option, last)| (Some(option), last))?;
             } else if adds && args.is(i, "nomkstream") {
                 options.needs_stream = true;
             } else if adds {
                 options.id = new_id(&args[i])?;
+                if options.idempotent.is_some() && options.id != NewId::Any && !call.session().repeats {
+                    return Err("syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs".into());
+                }
                 break;
             } else {
                 return Err(text::SYNTAX.into());
@@ -186,10 +187,17 @@ pub(super) fn xadd(call: &mut Call<'_>) -> Outcome {
     if options.id == NewId::Exactly(StreamId::MIN) {
         return Err("The ID specified in XADD must be greater than 0-0".into());
     }
-    if options.has_producer && options.id == NewId::Any {
-        // Redis propagates a message that it has recognised as a duplicate without an id.
-        call.reply.null();
-        return Ok(());
+    let message = options.idempotent.map(|option| option.message(args, fields));
+    if let Some(message) = message.as_ref().filter(|_| options.id == NewId::Any) {
+        // Redis propagates a message without an id only if it has recognised a duplicate.
+        if call.session().repeats {
+            call.reply.null();
+            return Ok(());
+        }
+        if let Some(id) = message.duplicate(call)? {
+            call.reply.bulk(id.to_text());
+            return Ok(());
+        }
     }
     let last = match call.data.find_to_change::<Stream>(key)? {
         Some(stream) => stream.entries.last_id(),
@@ -208,8 +216,11 @@ pub(super) fn xadd(call: &mut Call<'_>) -> Outcome {
     entries.append(id, fields, &limits);
     let text = id.to_text();
     call.reply.bulk(&text);
-    let removed = if options.references.is_some() || options.has_producer {
+    let removed = if options.references.is_some() || message.is_some() {
         call.propagate_instead([b"XADD", key, text.as_bytes()].into_iter().chain(fields.iter()));
+        if let Some(message) = message {
+            message.record(call, id, call.control.config.idempotence_window())?;
+        }
         trim_with_references(call, &options)?
     } else {
         let removed = options.trim.map_or(0, |trim| trim.run(entries));

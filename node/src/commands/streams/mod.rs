@@ -5,6 +5,7 @@ mod entries;
 mod groups;
 mod ids;
 mod info;
+mod producers;
 mod read;
 mod references;
 
@@ -30,6 +31,9 @@ pub(super) const SPECS: &[Spec] = &[
         .keys(1, 1, 1, "RW delete")
         .tips("nondeterministic_output")
         .about("stream", "6.2.0", "Gives entries that are pending for long to another consumer."),
+    Spec::new("xcfgset", -2, "write fast", "write stream fast", checked!(producers::xcfgset))
+        .keys(1, 1, 1, "RW update")
+        .about("stream", "8.6.0", "Sets how long a stream remembers the messages of idempotent producers."),
     Spec::new("xclaim", -6, "write fast", "write stream fast", checked!(claim::xclaim))
         .keys(1, 1, 1, "RW update")
         .tips("nondeterministic_output")
@@ -43,6 +47,9 @@ pub(super) const SPECS: &[Spec] = &[
     Spec::new("xgroup", -2, "", "slow", xgroup_help)
         .about("stream", "5.0.0", "Manages consumer groups.")
         .subs(XGROUP_SUBS),
+    Spec::new("xidmprecord", 5, "write denyoom fast", "write stream fast", checked!(producers::xidmprecord))
+        .keys(1, 1, 1, "RW update")
+        .about("stream", "8.6.0", "Remembers the message of an idempotent producer, if a master sends it."),
     Spec::new("xinfo", -2, "", "slow", xinfo_help)
         .about("stream", "5.0.0", "Describes streams and consumer groups.")
         .subs(XINFO_SUBS),

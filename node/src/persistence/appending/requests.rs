@@ -133,7 +133,24 @@ impl Adding {
                         .concat(),
                 );
             }
-            StreamPart::Consumers(_) | StreamPart::Owned(_) => {}
+            StreamPart::Producers(Some(producers)) => {
+                let window = producers.window();
+                let [seconds, most] = [window.seconds, window.messages].map(|it| it.to_string());
+                write(&[
+                    b"XCFGSET",
+                    key,
+                    b"IDMP-DURATION",
+                    seconds.as_bytes(),
+                    b"IDMP-MAXSIZE",
+                    most.as_bytes(),
+                ]);
+                for (producer, messages) in producers.iter() {
+                    for (id, name) in messages {
+                        write(&[b"XIDMPRECORD", key, producer, name, id.to_text().as_bytes()]);
+                    }
+                }
+            }
+            StreamPart::Consumers(_) | StreamPart::Owned(_) | StreamPart::Producers(None) => {}
         }
     }
 

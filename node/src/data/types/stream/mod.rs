@@ -11,6 +11,7 @@ mod group;
 mod id;
 mod pages;
 mod parts;
+mod producers;
 
 use crate::memory::defrag::Defrag;
 use std::collections::VecDeque;
@@ -22,6 +23,8 @@ pub use group::{Consumer, Group, Pending};
 pub use id::StreamId;
 pub(crate) use parts::StreamBuilder;
 pub use parts::{StreamPart, StreamParts, unpack};
+pub use producers::Producers;
+pub(crate) use producers::Window;
 
 /// A stream. It may be empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -29,6 +32,8 @@ pub struct Stream {
     /// Its entries.
     pub entries: Entries,
     groups: Groups,
+    /// Its keyspace has to know of them: see `Keyspace::note_producers`.
+    pub(crate) producers: Option<Box<Producers>>,
 }
 
 /// The groups, sorted by their names. A B-tree would have room for eleven of them from the start.
@@ -114,12 +119,24 @@ impl Stream {
         self.groups.find(name).is_ok_and(|at| self.groups.remove(at).is_some())
     }
 
+    /// Returns the idempotent producers, if the stream has recent messages or a window of its own.
+    pub fn producers(&self) -> Option<&Producers> {
+        self.producers.as_deref()
+    }
+
+    /// Forgets the messages that have expired at this time, or without a time all of them and their window.
+    pub fn forget_messages(&mut self, expired_at_ms: Option<i64>) {
+        self.producers
+            .take_if(|it| expired_at_ms.inspect(|now| it.forget_expired(*now)).is_none() || it.is_blank());
+    }
+
     /// Returns a copy that shares the entries and the pending entries of this stream.
     pub(crate) fn share(&self) -> Self {
         let groups = self.groups.iter().map(|(name, group)| (name.clone(), Box::new(group.share())));
         Self {
             entries: self.entries.share(),
             groups: Groups(self.groups.0.as_ref().map(|_| Box::new(groups.collect()))),
+            producers: self.producers.clone(),
         }
     }
 
@@ -143,7 +160,9 @@ impl Stream {
 
     /// Returns about how many allocations the stream has.
     pub(crate) fn pieces(&self) -> usize {
-        self.entries.blocks() + self.groups.values().map(Group::pieces).sum::<usize>()
+        self.entries.blocks()
+            + self.groups.values().map(Group::pieces).sum::<usize>()
+            + self.producers().map_or(0, Producers::messages)
     }
 
     /// Returns whether the stream takes more than about `size` bytes.

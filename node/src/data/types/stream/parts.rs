@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::block::Walk;
 use super::group::GroupReader;
-use super::{Consumer, Group, Stream, StreamEntry, StreamId};
+use super::{Consumer, Group, Producers, Stream, StreamEntry, StreamId};
 
 /// A part of a stream.
 #[derive(Clone, Copy, Debug)]
@@ -66,6 +66,8 @@ pub enum StreamPart<'a> {
     },
     /// The id of a pending entry that the last consumer has.
     Owned(StreamId),
+    /// The last part: the idempotent producers, if there are any.
+    Producers(Option<&'a Producers>),
 }
 
 impl StreamPart<'_> {
@@ -91,11 +93,19 @@ pub struct StreamParts {
     group: Option<Group>,
     has_consumers: bool,
     consumer: Option<Consumer>,
+    has_producers: bool,
 }
 
 impl StreamParts {
     pub(super) fn new(stream: Stream) -> Self {
-        Self { stream, has_head: false, group: None, has_consumers: false, consumer: None }
+        Self {
+            stream,
+            has_head: false,
+            group: None,
+            has_consumers: false,
+            consumer: None,
+            has_producers: false,
+        }
     }
 
     /// Takes the groups out before the first part. Returns them in a stream without entries, or `None`
@@ -119,6 +129,8 @@ impl StreamParts {
             let (last_id, entries_read, pending) = (group.last_id, group.entries_read, group.pending_len());
             to(StreamPart::Group { name: &name, last_id, entries_read, pending });
             (self.group, self.has_consumers) = (Some(*group), false);
+        } else if !std::mem::replace(&mut self.has_producers, true) {
+            to(StreamPart::Producers(self.stream.producers()));
         } else {
             return false;
         }
@@ -197,6 +209,10 @@ impl StreamBuilder {
             }
             StreamPart::Consumer { name, seen_ms, .. } => self.group.as_mut()?.1.add_consumer(name, seen_ms),
             StreamPart::Owned(id) => self.group.as_mut()?.1.assign(id),
+            StreamPart::Producers(producers) => {
+                self.stream.producers = producers.filter(|it| !it.is_blank()).cloned().map(Box::new);
+                Some(())
+            }
         }
     }
 

@@ -106,7 +106,10 @@ impl Reading {
                 group = name.to_vec();
             }
             StreamPart::Pending { id, consumer, .. } => self.add(("pending", &group, id.to_text(), consumer)),
-            StreamPart::Consumers(_) | StreamPart::Consumer { .. } | StreamPart::Owned(_) => {}
+            StreamPart::Consumers(_)
+            | StreamPart::Consumer { .. }
+            | StreamPart::Owned(_)
+            | StreamPart::Producers(_) => {}
         };
         while parts.hand_over(&mut add) {}
     }
