@@ -6,38 +6,32 @@ use std::io::{self, Read};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use encoding_rs::UTF_8;
+
 /// The greatest number of entries in a directory and in all directories below it.
 pub(crate) const MAX_ENTRIES: usize = 100_000;
 /// The greatest number of directories within each other.
 pub const MAX_DEPTH: usize = 32;
 
-/// Reads a text in UTF-8, and leaves out a byte order mark at its start.
+/// Reads a text in UTF-8, or in the encoding that its byte order mark names. PowerShell writes UTF-16.
 ///
 /// # Errors
 /// If the file can't be read, is no such text, or has more than `max_bytes`. No more than that is read,
 /// so a file without an end is refused too.
 pub fn read_text(path: &Path, max_bytes: usize) -> io::Result<String> {
     let bytes = read_bytes(path, max_bytes)?;
-    let mut text = String::from_utf8(bytes).map_err(|e| {
-        let valid = &e.as_bytes()[..e.utf8_error().valid_up_to()];
-        let line = valid.iter().filter(|&&byte| byte == b'\n').count() + 1;
-        refusal(format!("line {line} is not in UTF-8: save the file in this encoding"))
-    })?;
-    if text.starts_with('\u{feff}') {
-        text.remove(0);
+    let (text, encoding, is_malformed) = UTF_8.decode(&bytes);
+    if is_malformed {
+        let line =
+            text.chars().take_while(|c| *c != char::REPLACEMENT_CHARACTER).filter(|c| *c == '\n').count() + 1;
+        return Err(refusal(format!("line {line} is not in {}: save the file in UTF-8", encoding.name())));
     }
-    Ok(text)
+    Ok(text.into())
 }
 
-/// Reads a text of which only the ASCII characters matter. It may be in UTF-16, as PowerShell writes it.
+/// Like [`read_text`], for a text of which only the ASCII characters matter. It may have malformed ones.
 pub(crate) fn read_pasted(path: &Path, max_bytes: usize) -> io::Result<String> {
-    let bytes = read_bytes(path, max_bytes)?;
-    let unit = match bytes[..] {
-        [0xff, 0xfe, ..] | [1..=0x7f, 0, ..] => u16::from_le_bytes,
-        [0xfe, 0xff, ..] | [0, 1..=0x7f, ..] => u16::from_be_bytes,
-        _ => return Ok(String::from_utf8_lossy(&bytes).into()),
-    };
-    Ok(String::from_utf16_lossy(&Vec::from_iter(bytes.as_chunks().0.iter().copied().map(unit))))
+    Ok(UTF_8.decode(&read_bytes(path, max_bytes)?).0.into())
 }
 
 /// Reads a file of at most `max_bytes`. A longer one is not read, unless it does not show its length.

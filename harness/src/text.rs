@@ -4,6 +4,9 @@
 use std::borrow::Cow;
 use std::fmt::Write;
 
+use textwrap::Options;
+use textwrap::WordSplitter::NoHyphenation;
+
 /// The number of columns of a short answer.
 pub(crate) const WIDTH: usize = 100;
 /// A line with this beginning is a command. It is never broken, so that it can be copied.
@@ -42,25 +45,16 @@ pub(crate) fn wrapped(lines: &[String]) -> String {
     wrapped_under(lines, 4)
 }
 
-/// Like [`wrapped`], and indents the rest of a long line by `indent` columns, at least one.
+/// Like [`wrapped`], and indents the rest of a long line by `indent` columns.
 pub(crate) fn wrapped_under(lines: &[String], indent: usize) -> String {
-    let mut rows = Vec::new();
-    for line in lines.iter().flat_map(|text| text.lines()) {
-        if line.starts_with(COMMAND_INDENT) {
-            rows.push(line.to_string());
-            continue;
-        }
-        let mut words = line.split(' ');
-        let mut row = words.next().unwrap_or_default().to_string();
-        for word in words {
-            if row.chars().count() + word.chars().count() >= WIDTH {
-                rows.push(std::mem::replace(&mut row, " ".repeat(indent.saturating_sub(1))));
-            }
-            row.extend([" ", word]);
-        }
-        rows.push(row);
-    }
-    rows.join("\n")
+    let indent = " ".repeat(indent);
+    let options =
+        Options::new(WIDTH).subsequent_indent(&indent).break_words(false).word_splitter(NoHyphenation);
+    let fitted = |line: &str| match line.starts_with(COMMAND_INDENT) {
+        true => line.to_owned(),
+        false => textwrap::fill(line, &options),
+    };
+    Vec::from_iter(lines.iter().flat_map(|text| text.lines()).map(fitted)).join("\n")
 }
 
 /// Returns the first entries under a heading that counts them all, or nothing if there are none.

@@ -109,7 +109,9 @@ fn a_byte_order_mark_and_the_ends_of_lines_change_nothing() {
         assert_eq!(status, 0, "{text}");
     }
     let utf_16: Vec<u8> = saved(world).encode_utf16().flat_map(u16::to_le_bytes).collect();
-    assert!(run(&["check", &written(dir.path(), "w.toml", utf_16)]).1.contains("line 1 is not in UTF-8"));
+    assert_eq!(run(&["check", &written(dir.path(), "w.toml", utf_16)]).0, 0);
+    let latin_1 = b"like = 'abort-during-ask'\n# caf\xe9";
+    assert!(run(&["check", &written(dir.path(), "w.toml", latin_1)]).1.contains("line 2 is not in UTF-8"));
 }
 
 #[test]

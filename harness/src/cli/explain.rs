@@ -19,6 +19,7 @@ use slotproof_model::check::world::Standing;
 use slotproof_model::rules::Need;
 
 use super::exit::Exit;
+use super::markdown::plain;
 use super::out;
 use evidence::troubles;
 use results::Search;
@@ -505,37 +506,6 @@ fn property(name: &str) -> Option<Entry> {
     entries(PROPERTIES).find(|e| e.id == name)
 }
 
-/// Turns Markdown into plain text: removes `**`, and puts web addresses of links in parentheses.
-fn plain(markdown: &str) -> String {
-    let link = |name: &str, address: &str| {
-        if address.starts_with("http") { format!("{name} ({address})") } else { name.to_string() }
-    };
-    with_links(markdown, str::to_string, link).replace("**", "")
-}
-
-/// Replaces the links in Markdown: `link` gets the name and the address of each, and `other` gets
-/// the text between them.
-pub(super) fn with_links(
-    markdown: &str,
-    other: impl Fn(&str) -> String,
-    link: impl Fn(&str, &str) -> String,
-) -> String {
-    let mut text = String::new();
-    let mut rest = markdown;
-    while let Some((before, after)) = rest.split_once('[') {
-        text.push_str(&other(before));
-        let parts = after.split_once("](").and_then(|(name, tail)| Some((name, tail.split_once(')')?)));
-        let Some((name, (address, tail))) = parts.filter(|(name, _)| !name.contains(['\n', '['])) else {
-            text.push('[');
-            rest = after;
-            continue;
-        };
-        text.push_str(&link(name, address));
-        rest = tail;
-    }
-    text + &other(rest)
-}
-
 /// Lists all words that can be explained.
 fn list() -> String {
     let mut text = String::from("Properties: what must hold in a cluster\n");
@@ -787,11 +757,5 @@ mod tests {
         assert!(unknown("deaht").contains("deaths"));
         assert!(unknown("s66").contains("S6"));
         assert!(unknown("qqqqqqqqqqqq").contains("slotproof explain lists"));
-    }
-
-    #[test]
-    fn markdown_becomes_plain_text() {
-        let text = plain("**a** [b](c.md) [d](https://e) `[1<-A]` f [");
-        assert_eq!(text, "a b d (https://e) `[1<-A]` f [");
     }
 }

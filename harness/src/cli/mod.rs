@@ -17,6 +17,7 @@ mod files;
 pub(crate) mod help;
 mod interrupt;
 mod json;
+mod markdown;
 mod next;
 pub(crate) mod out;
 mod pages;

@@ -1,8 +1,6 @@
 //! `slotproof check --html DIR`: writes a page with a table of all checked worlds, a page with
 //! pictures for each world, and a table of what real servers did. The pages load no other files.
 
-mod markdown;
-
 use std::fmt::Write;
 use std::path::Path;
 
@@ -14,8 +12,8 @@ use slotproof_model::check::world::Story;
 
 use super::explain::evidence::{self, Replay};
 use super::files::{FileNames, picture_of};
+use super::markdown::{blocks, inline};
 use super::{explain, out};
-use markdown::{blocks, inline};
 
 const STYLE: &str = "\
 :root{color-scheme:light dark}body{font:15px/1.5 system-ui,sans-serif;margin:2rem auto;max-width:110rem;padding:0 1rem}

@@ -5,6 +5,8 @@
 
 use std::ffi::OsString;
 
+use percent_encoding::percent_decode_str;
+
 /// The schemes, and whether each has TLS.
 const SCHEMES: [(&str, bool); 4] =
     [("redis://", false), ("rediss://", true), ("valkey://", false), ("valkeys://", true)];
@@ -70,13 +72,15 @@ impl FromUrls {
         let Some((rest, tls)) = after_scheme(list) else { return Ok(list.to_owned()) };
         agree(&mut self.tls, tls, "use either redis:// or rediss:// for all nodes")?;
         let (login, rest) = rest.rsplit_once('@').unwrap_or(("", rest));
-        // As in redis-cli, a single word is the password.
+        // A parser of URLs would end a password at `/`, `?` or `#`. As in redis-cli, a single word is the password.
         let (user, password) = login.split_once(':').unwrap_or(("", login));
         for (kept, text) in [(&mut self.user, user), (&mut self.password, password)] {
             if !text.is_empty() {
+                let decoded = percent_decode_str(text).decode_utf8();
+                let decoded = decoded.map_err(|_| "the login of a URL is not valid: write % as %25")?;
                 agree(
                     kept,
-                    decode(text)?,
+                    decoded.into(),
                     "the URLs have different logins, and all nodes need the same one",
                 )?;
             }
@@ -98,19 +102,4 @@ fn agree<T: PartialEq>(kept: &mut Option<T>, new: T, conflict: &str) -> Result<(
     }
     *kept = Some(new);
     Ok(())
-}
-
-/// Replaces each `%XX` by its byte.
-fn decode(text: &str) -> Result<String, String> {
-    let invalid = || "the login of a URL is not valid: write % as %25".to_owned();
-    let mut parts = text.split('%');
-    let mut bytes = parts.next().unwrap_or_default().as_bytes().to_vec();
-    for part in parts {
-        let (digits, rest) = part.split_at_checked(2).ok_or_else(invalid)?;
-        bytes.push(
-            u8::from_str_radix(digits, 16).ok().filter(|_| !digits.starts_with('+')).ok_or_else(invalid)?,
-        );
-        bytes.extend(rest.as_bytes());
-    }
-    String::from_utf8(bytes).map_err(|_| invalid())
 }
