@@ -4,8 +4,8 @@
 use slotproof_model::check::meanings::{self, failure_in_words, violation_in_words};
 use slotproof_model::check::scenario::BUILT_IN;
 
+use super::entries::{Entry, FINDINGS, HAZARDS, entries, sections};
 use super::results::{Replayed, replayed};
-use super::{Entry, FINDINGS, HAZARDS, entries, sections};
 
 /// The pages of findings, each with the name of its directory.
 const PAGES: &[(&str, &str)] = &[

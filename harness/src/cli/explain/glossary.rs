@@ -1,6 +1,7 @@
 //! The words of `docs/start/glossary.md`, as `slotproof explain` looks them up.
 
-use super::{plain, sections};
+use super::entries::sections;
+use crate::cli::markdown::plain;
 
 const GLOSSARY: &str = include_str!("../../../manual/start/glossary.md");
 
