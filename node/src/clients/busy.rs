@@ -89,7 +89,7 @@ fn run_ahead(server: &mut Server<'_>, client: Place) {
         let (args, mark) = (parser.args(rest), reply.mark());
         if !args.is_empty() && !dispatch(server, client, &mut reply, args) {
             // It is postponed. The client's task tries it again.
-            server.control.clients[client].blocked = None;
+            server.control.resume(client);
             break;
         }
         if is_replica {

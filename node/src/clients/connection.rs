@@ -190,13 +190,8 @@ impl Connection {
         }
         server.check_output(client);
         let time_left = |until: i64| Duration::from_millis(u64::try_from(until - now).unwrap_or(0));
-        if input > 0 && server.control.aof.is_full() && !server.control.clients[client].delay.is_over(now) {
-            server.wait_for_aof(client);
-            let is_next = server.control.clients[client]
-                .blocked
-                .as_ref()
-                .is_none_or(|it| matches!(it.why, Waiting::Pause));
-            return NextAction::Wait(is_next.then(|| server.note_delay(client)).flatten().map(time_left));
+        if input > 0 && server.control.throttles(&server.control.clients[client], now) {
+            return NextAction::Wait(server.throttle(client).map(time_left));
         }
         let session = &server.control.clients[client];
         if is_cut && session.close == Close::Open {
@@ -226,7 +221,7 @@ impl Connection {
                 || session.blocked.is_some()
                 || server.control.stopping
                 || reply.pending().len() >= OUTPUT_LIMIT
-                || server.control.aof.is_full() && !session.delay.is_over(server.data.now_ms)
+                || server.control.throttles(session, server.data.now_ms)
             {
                 break;
             }
@@ -361,14 +356,10 @@ impl Connection {
                     && clients as i64 <= control.config.int(key::MAXCLIENTS) / 2 =>
             {
                 self.input.give_back();
-                // It may have given up, and sent the requests that wait again. So they get errors now.
-                if session
-                    .blocked
-                    .take_if(|it| matches!(it.why, Waiting::Pause) && session.delay.abandon())
-                    .is_some()
-                {
+                if control.abandon_postponed(self.client) {
                     return Poll::Ready(Event::Progress);
                 }
+                let session = &control.clients[self.client];
                 let has_more_replies = match &session.blocked {
                     Some(blocked) => matches!(blocked.why, Waiting::Disk { .. }),
                     None => unsent >= OUTPUT_LIMIT && !self.input.is_empty(),

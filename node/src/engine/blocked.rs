@@ -1,4 +1,4 @@
-//! Clients that wait: for a key, for replicas, or for the end of a pause.
+//! Clients whose command waits: for a key, for replicas, or for the disk.
 //!
 //! A command that finds nothing in its keys lets its client wait with [`Call::wait_for`]. When a
 //! command creates such a key, or adds something to such a stream, the waiting clients are served
@@ -14,107 +14,10 @@ use slotproof_model::shard::commit::Impact;
 
 use super::dispatch::{finish_reply, note_end, note_impact};
 use super::held_parts::IN_DOUBT;
-use super::{Call, Close, Command, Flag, Place, Server, Session};
-use crate::data::{Keyspace, ValueRef};
+use super::waiting::{KeyWait, Serve};
+use super::{Awaited, Blocked, Call, Close, Command, Flag, Place, Server, Session, Waiting};
+use crate::data::Keyspace;
 use crate::resp::{Args, OwnedArgs, Reply};
-
-/// Why a client waits, and until when.
-#[derive(Debug)]
-pub(crate) struct Blocked {
-    /// What the client waits for.
-    pub why: Waiting,
-    /// Unix time in milliseconds, or `None` to wait forever.
-    pub until_ms: Option<i64>,
-}
-
-impl Blocked {
-    /// Returns the memory that the waiting request takes, in bytes. The names of its keys are
-    /// counted in the session.
-    pub(super) fn memory(&self) -> usize {
-        match &self.why {
-            Waiting::Keys(wait) => wait.request.size(),
-            Waiting::Pause
-            | Waiting::Imports
-            | Waiting::Informed { .. }
-            | Waiting::Replicas { .. }
-            | Waiting::Disk { .. }
-            | Waiting::Shutdown => 0,
-        }
-    }
-}
-
-/// What a client waits for.
-#[derive(Debug)]
-pub enum Waiting {
-    /// The end of CLIENT PAUSE: the request runs then. Without a time limit it is a change of a slot
-    /// migration.
-    Pause,
-    /// The answers to imported keys: the request runs when they are sent. The stream of an import
-    /// also waits like this between two attempts.
-    Imports,
-    /// A replica that knows of the slots which the request gives to this node: the request runs
-    /// then.
-    Informed {
-        /// The offset after the report of these slots.
-        offset: i64,
-    },
-    /// The acknowledgements of replicas that WAIT or WAITAOF asks for.
-    Replicas {
-        /// The offset after the client's last write.
-        offset: i64,
-        /// How many replicas are to acknowledge it.
-        wanted: i64,
-    },
-    /// The end of a save, of a load, or of the freeing of flushed keys.
-    Disk {
-        /// Whether the reply is OK even if that fails.
-        ignores_errors: bool,
-    },
-    /// The end of the server.
-    Shutdown,
-    /// A value in one of several keys.
-    Keys(Box<KeyWait>),
-}
-
-/// A type of value that clients can wait for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Awaited {
-    /// A list.
-    List,
-    /// A sorted set.
-    Zset,
-    /// A stream. Its clients are also asked when the key has no stream any more.
-    Stream,
-}
-
-impl Awaited {
-    fn of(value: ValueRef<'_>) -> Option<Self> {
-        match value {
-            ValueRef::List(_) => Some(Self::List),
-            ValueRef::Zset(_) => Some(Self::Zset),
-            ValueRef::Stream(_) => Some(Self::Stream),
-            ValueRef::Str(_) | ValueRef::Hash(_) | ValueRef::Set(_) => None,
-        }
-    }
-}
-
-/// Serves a waiting client from a key that has a value of the awaited type, and writes the reply.
-/// Returns false if the key has nothing for this client. Then nothing is written or changed.
-pub type Serve = fn(&mut Call<'_>, &[u8]) -> bool;
-
-/// A request that waits for one of its keys.
-#[derive(Debug)]
-pub struct KeyWait {
-    command: &'static Command,
-    request: OwnedArgs,
-    db: usize,
-    keys: BTreeSet<Box<[u8]>>,
-    awaited: Awaited,
-    group: Option<Box<[u8]>>,
-    serve: Serve,
-    /// The position of this request in the order of arrival.
-    number: u64,
-}
 
 /// Names a queue of clients that wait for a value in a key.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -360,7 +263,7 @@ impl Server<'_> {
     /// Forgets that a client waits: it has gone, or is reset.
     pub(super) fn forget_wait(&mut self, client: Place) {
         self.end_key_wait(client);
-        self.control.clients[client].blocked = None;
+        self.control.resume(client);
     }
 
     /// Ends the wait of a client for keys or replicas. Returns false if it does not wait for them.
@@ -443,19 +346,14 @@ impl Server<'_> {
     /// whether the client's next request may run.
     pub(crate) fn may_continue(&mut self, client: Place) -> bool {
         let Some(blocked) = &self.control.clients[client].blocked else { return true };
-        let over = blocked.until_ms.is_some_and(|until| until <= self.data.now_ms);
-        let has_ended = match blocked.why {
-            // In a linearizable shard, other waits than that for a pause have a time limit too.
-            Waiting::Pause => {
-                blocked.until_ms.is_none() || self.control.commit.gate.has_view() || self.paused().is_none()
-            }
-            Waiting::Imports => self.control.replication.imports_are_confirmed(),
-            Waiting::Informed { offset } => self.is_known(offset),
-            _ => return over && self.unblock(client, Unblocked::TimedOut),
+        let is_over = blocked.until_ms.is_some_and(|until| until <= self.data.now_ms);
+        let Waiting::Postponed(reason) = blocked.why else {
+            return is_over && self.unblock(client, Unblocked::TimedOut);
         };
-        let may_continue = over || has_ended;
+        let has_limit = blocked.until_ms.is_some();
+        let may_continue = self.may_have_ended(reason, has_limit) || is_over;
         if may_continue {
-            self.control.clients[client].blocked = None;
+            self.control.resume(client);
         }
         may_continue
     }

@@ -16,9 +16,6 @@ use crate::config::key;
 use crate::data::Overdue;
 use crate::resp::{Args, OwnedArgs};
 
-/// The error of a write while replies get errors. Some clients repeat a whole pipeline after CLUSTERDOWN.
-pub(super) const STUCK: &str =
-    "-TRYAGAIN The members of this shard do not confirm writes, so this one has not run";
 /// The error of a replica that shows no data. Cluster clients look for the master after it.
 pub(super) const HIDDEN: &str =
     "-MASTERDOWN This replica may lack acknowledged writes, or have lost ones. Ask the master of its shard";

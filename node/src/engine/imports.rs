@@ -7,7 +7,7 @@ use slotproof_model::migration::{JobInput, Message};
 use super::access::Origin;
 use super::dispatch::run;
 use super::moves::{GROUP_BEGINS, GROUP_ENDS, message_words, probe_number};
-use super::{Blocked, Command, Flag, Place, Server, Waiting};
+use super::{Command, Flag, Place, Server};
 use crate::config::key;
 use crate::data::Overdue;
 use crate::resp::{Args, OwnedArgs, Reply};
@@ -16,23 +16,9 @@ use crate::resp::{Args, OwnedArgs, Reply};
 pub(crate) const IMPORT_LACKS_MEMORY: &str = "Ran out of memory (OOM) during slot import";
 
 impl Server<'_> {
-    /// Runs a request of the source of an import. Returns false if it has to wait.
-    pub(super) fn import(&mut self, client: Place, reply: &mut Reply, request: Args<'_>) -> bool {
-        /// A stream that has to wait tries again after this time.
-        const RETRY_MS: i64 = 2;
-        let Some(job) = self.control.clients[client].inflow.as_ref().map(|inflow| inflow.job) else {
-            return true;
-        };
-        if self.writes_wait()
-            || self.control.loading.is_some()
-            || self.control.scripts.run.is_some()
-            || self.control.replica_falls_behind(self.data.now_ms)
-            || self.control.saves.journals.open.get(&job).is_some_and(|it| it.falls_behind())
-        {
-            let until_ms = Some(self.data.now_ms + RETRY_MS);
-            self.control.clients[client].blocked = Some(Blocked { why: Waiting::Imports, until_ms });
-            return false;
-        }
+    /// Runs a request of the source of an import.
+    pub(super) fn import(&mut self, client: Place, reply: &mut Reply, request: Args<'_>) {
+        let Some(job) = self.control.clients[client].inflow.as_ref().map(|inflow| inflow.job) else { return };
         let is_in_group = self.control.clients[client].inflow.as_ref().is_some_and(|it| it.group.is_some());
         let refusal = match message_words(request).map(|words| Message::parse(&words)) {
             _ if is_in_group => self.import_in_group(client, reply, request).err(),
@@ -59,7 +45,6 @@ impl Server<'_> {
             }
         }
         self.control.clients[client].outbox.follow(reply);
-        true
     }
 
     /// Adds a write to the open group. At its end all writes run, and reach replicas and files as one

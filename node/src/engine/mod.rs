@@ -11,6 +11,7 @@ mod clients;
 mod command;
 mod commit;
 mod databases;
+mod decide;
 mod dispatch;
 mod evict;
 mod gate;
@@ -23,10 +24,12 @@ mod moves;
 mod names;
 mod needs;
 mod outbox;
+mod postponed;
 mod propagate;
 mod pubsub;
 mod reclaim;
 mod repeat;
+mod request;
 mod scripts;
 mod session;
 mod shutdown;
@@ -36,10 +39,10 @@ mod standstill;
 mod sweep;
 mod tracking;
 mod transaction;
-mod waits;
+mod waiting;
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -62,9 +65,7 @@ use crate::replication::Replication;
 use crate::resp::Args;
 use crate::trace::Tracer;
 
-pub(crate) use blocked::Queues;
-pub(crate) use blocked::{Awaited, Blocked, Unblocked};
-pub use blocked::{KeyWait, Serve, Waiting};
+pub(crate) use blocked::{Queues, Unblocked};
 pub use call::Call;
 pub use clients::{Clients, Place};
 pub use command::{Command, Flag, Handler, Spec};
@@ -88,14 +89,14 @@ pub(crate) use scripts::RestorePolicy;
 pub use scripts::{Function, Libraries, Library, Script, Scripts};
 pub(crate) use session::PongNumber;
 pub use session::Session;
-pub(crate) use session::{Close, ReplyMode, Watch};
+pub(crate) use session::{Close, ReplyMode, Transaction, Watch};
 pub use session::{DumpContents, Handshake};
 pub(crate) use session::{Inflow, is_localhost};
 pub(crate) use shutdown::ShutdownRules;
 pub(crate) use shutdown::{ClusterShutdown, finish_shutdown};
 pub(crate) use sweep::sweep;
 pub(crate) use tracking::{Tracker, TrackingMode};
-pub(crate) use transaction::Transaction;
+pub(crate) use waiting::{Awaited, Blocked, Reason, Serve, Waiting};
 
 use access::Access;
 use commit::Commit;
@@ -136,6 +137,8 @@ pub struct Control {
     pub clients: Clients,
     /// Clients that wait for keys.
     pub(crate) queues: Queues,
+    /// Clients whose next request is postponed.
+    postponed: BTreeSet<Place>,
     /// Writes on their way to the replicas and to the append-only file.
     pub propagation: Propagation,
     /// The append-only file.
@@ -522,6 +525,7 @@ impl Engine {
             access: Access::new(&mut config, &commands),
             clients: Clients::default(),
             queues: Queues::default(),
+            postponed: BTreeSet::new(),
             propagation: Propagation::default(),
             aof: Aof::default(),
             stats: Stats::default(),
@@ -650,22 +654,6 @@ impl Server<'_> {
         self.control.drop_foreign_shards();
         self.invalidate_foreign_slots();
         self.redirect_waiting();
-    }
-
-    /// Closes the connection of a client that speaks HTTP (networking.c `securityWarningCommand`).
-    /// A web page may have made a browser send commands to this server in the body of a request.
-    pub(crate) fn refuse_http(&mut self, client: Place) {
-        let (now, control) = (self.data.now_ms, &mut *self.control);
-        control.clients[client].close = Close::Now;
-        let said = control.stats.http_warning_ms.is_some_and(|when| now - when < 60_000);
-        if !said {
-            control.stats.http_warning_ms = Some(now);
-            control.log.warning(
-                "Possible SECURITY ATTACK detected. It looks like somebody is sending POST or Host: commands to this \
-                 server. This is likely due to an attacker attempting to use Cross Protocol Scripting to compromise it. \
-                 Connection aborted.",
-            );
-        }
     }
 
     /// Parses all directives again that are kept in parsed form.

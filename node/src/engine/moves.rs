@@ -218,12 +218,6 @@ impl Server<'_> {
         self.wake_postponed();
     }
 
-    /// Lets the clients whose requests wait for a job try again.
-    pub(crate) fn wake_postponed(&mut self) {
-        let waiting = self.control.clients.iter().filter(|session| session.blocked.is_some());
-        waiting.for_each(|session| session.outbox.wake.notify_one());
-    }
-
     /// Whether a transaction or a script is running.
     pub(crate) fn is_within_request(&self) -> bool {
         self.control.scripts.transaction.is_some() || self.control.scripts.run.is_some()

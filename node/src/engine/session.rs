@@ -9,11 +9,11 @@ use slotproof_model::SlotSet;
 use slotproof_model::migration::JobName;
 use slotproof_model::shard::commit::Delay;
 
-use super::{Blocked, Outbox, Tracker, TrackingMode, Transaction};
+use super::{Blocked, Command, Outbox, Tracker, TrackingMode};
 use crate::acl::User;
 use crate::io_threads::ClientStream;
 use crate::replication::Replica;
-use crate::resp::Protocol;
+use crate::resp::{OwnedArgs, Protocol};
 
 /// The memory that a client may take for names, in bytes: those of its subscriptions, and of the
 /// keys that it watches or waits for.
@@ -56,6 +56,23 @@ pub(crate) struct Watch {
     pub version: u64,
     /// Whether the key existed.
     pub existed: bool,
+}
+
+/// Commands queued since MULTI.
+#[derive(Debug, Default)]
+pub(crate) struct Transaction {
+    /// The commands with their arguments, in order.
+    pub queue: Vec<(&'static Command, OwnedArgs)>,
+    /// A command was refused while queuing: EXEC will abort.
+    pub doomed: bool,
+    /// One of its commands writes.
+    pub writes: bool,
+    /// One of its commands writes, or may send something else to replicas.
+    pub may_propagate: bool,
+    /// One of its commands is refused where memory is short.
+    pub needs_memory: bool,
+    /// The memory that the queue takes, in bytes.
+    pub size: usize,
 }
 
 /// What a client has reported about itself with REPLCONF.
@@ -118,7 +135,7 @@ pub(crate) struct Inflow {
     /// How many requests have run.
     pub(crate) requests: usize,
     /// The writes of an open group, and the memory that they take.
-    pub(super) group: Option<(Vec<crate::resp::OwnedArgs>, usize)>,
+    pub(super) group: Option<(Vec<OwnedArgs>, usize)>,
     /// The number of a probe that has arrived and has no answer yet.
     pub(crate) probe: Option<u64>,
     /// Why a request of the stream was refused.
@@ -355,6 +372,11 @@ impl Session {
     /// Whether it is another server that replicates or sends an import. Its output shows no data to a client.
     pub(crate) fn is_peer(&self) -> bool {
         self.repeats || self.replica.is_some() || self.inflow.is_some()
+    }
+
+    /// Whether it repeats the writes of a master or of a file, or is a replica.
+    pub(super) fn replicates(&self) -> bool {
+        self.repeats || self.replica.is_some()
     }
 
     /// Returns what CLIENT GETREDIR answers.

@@ -4,25 +4,8 @@ use std::collections::btree_map::Entry;
 
 use super::access::Origin;
 use super::dispatch::{note_refusal, run};
-use super::{Call, Command, Flag, Place, Server, Session, Watch};
-use crate::resp::{Args, OwnedArgs, Reply};
-
-/// Commands queued since MULTI.
-#[derive(Debug, Default)]
-pub(crate) struct Transaction {
-    /// The commands with their arguments, in order.
-    pub queue: Vec<(&'static Command, OwnedArgs)>,
-    /// A command was refused while queuing: EXEC will abort.
-    pub doomed: bool,
-    /// One of its commands writes.
-    pub writes: bool,
-    /// One of its commands writes, or may send something else to replicas.
-    pub may_propagate: bool,
-    /// One of its commands is refused where memory is short.
-    pub needs_memory: bool,
-    /// The memory that the queue takes, in bytes.
-    pub size: usize,
-}
+use super::{Call, Command, Flag, Place, Server, Session, Transaction, Watch};
+use crate::resp::{Args, Reply};
 
 /// The transaction of a client may take this much memory, in bytes. That of a master or a file has no
 /// limit, because its writes have been accepted.

@@ -5,7 +5,7 @@ use slotproof_model::shard::confirmation::{self, Phase, Replica, Stream, Subject
 use slotproof_model::{Config, NodeId, Rules};
 
 use crate::config::key;
-use crate::engine::{Blocked, Call, Control, Place, ReplyMode, Server, Waiting};
+use crate::engine::{Call, Control, Place, Reason, ReplyMode, Server};
 use crate::resp::Reply;
 
 /// The error in place of ASK.
@@ -29,8 +29,6 @@ pub(super) struct Answers {
     imports: Imports,
     /// The offset of the last import that has failed. Until a replica has it, imports fail at once.
     overdue: Option<i64>,
-    /// Clients whose MIGRATE waits until all imported keys are confirmed.
-    after_imports: Vec<Place>,
     /// The replicas that have connected, and that the bus has not named yet. Each has the last time at
     /// which it was connected, as Unix time in milliseconds.
     newcomers: Vec<((String, u16), Option<NodeId>, i64)>,
@@ -207,7 +205,7 @@ impl Server<'_> {
     }
 
     /// Returns when a wait for a replica fails that begins now, as Unix time in milliseconds.
-    pub(super) fn end_of_wait(&self, subject: Subject, imported_bytes: usize) -> i64 {
+    pub(crate) fn end_of_wait(&self, subject: Subject, imported_bytes: usize) -> i64 {
         let node_timeout = self.control.config.int(key::CLUSTER_NODE_TIMEOUT).unsigned_abs();
         let limit_ms = confirmation::time_limit_ms(subject, node_timeout, imported_bytes as u64);
         self.data.now_ms.saturating_add_unsigned(limit_ms)
@@ -226,7 +224,9 @@ impl Server<'_> {
     /// Asks for a verdict on each held answer, and executes it. `is_idle` says that no command runs.
     /// Only then may an answer be replaced, or a key be deleted.
     fn settle_answers(&mut self, is_idle: bool) {
-        self.wake_informed();
+        self.wake_postponed_for(
+            |reason| matches!(reason, Reason::Replica { offset, .. } if self.is_known(offset)),
+        );
         let may_write =
             is_idle && self.paused().is_none() && !self.control.stopping && self.control.loading.is_none();
         let (mut ended, mut is_stuck) = (Vec::new(), false);
@@ -254,10 +254,7 @@ impl Server<'_> {
         }
         ended.into_iter().for_each(|(answer, verdict)| self.execute(answer, verdict));
         if self.control.replication.imports_are_confirmed() {
-            for client in std::mem::take(&mut self.control.replication.answers.after_imports) {
-                // The client may have gone.
-                self.control.clients.get(client).inspect(|session| session.outbox.wake.notify_one());
-            }
+            self.wake_postponed_for(|reason| reason == Reason::Imports);
         }
     }
 
@@ -306,21 +303,6 @@ impl Server<'_> {
         }
         replication.joined |= session.has_told_slots;
         self.forget_request(client);
-    }
-
-    /// Lets a client wait before its MIGRATE until all imported keys are confirmed.
-    pub(crate) fn postpones_migrate(&mut self, client: Place) -> bool {
-        let waits = !self.control.replication.imports_are_confirmed();
-        if waits {
-            let until_ms = Some(self.end_of_wait(Subject::Import, 0));
-            self.control.clients[client].blocked = Some(Blocked { why: Waiting::Imports, until_ms });
-            let after = &mut self.control.replication.answers.after_imports;
-            // A client can wait several times until there are no such answers.
-            if !after.contains(&client) {
-                after.push(client);
-            }
-        }
-        waits
     }
 
     pub(super) fn verdict(&self, subject: Subject, phase: Phase, offset: i64) -> Verdict {

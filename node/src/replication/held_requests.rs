@@ -2,12 +2,11 @@
 //! no key. Each comes here again after each wait, and [`Subject`] says why it waits.
 
 use slotproof_model::Slot;
-use slotproof_model::pace::CRON_MS;
 use slotproof_model::shard::confirmation::{self, Phase, Subject, Verdict};
 
 use super::held_replies::UNSENT;
 use super::{Link, Replication};
-use crate::engine::{Blocked, Place, Server, Waiting};
+use crate::engine::{Place, Reason, Server};
 use crate::resp::{Args, OwnedArgs};
 
 /// The error of SETSLOT NODE.
@@ -23,8 +22,6 @@ const MOVE_CANNOT_WAIT: &str =
 #[derive(Debug, Default)]
 pub(super) struct Requests {
     held: Vec<HeldRequest>,
-    /// Whether a write waits for a MIGRATE.
-    has_held_writes: bool,
     /// How many reports of slots without an announcement the stream has had.
     pub(super) reports: u64,
 }
@@ -47,12 +44,8 @@ enum Kind {
     EmptyList,
 }
 
-/// What happens to a request that may have to wait for a replica.
-pub(crate) enum RequestStep {
-    Runs,
-    Waits,
-    Fails(&'static str),
-}
+/// Why a request waits, `None` if it runs, or its error.
+type Step = Result<Option<Reason>, &'static str>;
 
 impl Replication {
     /// Whether a request waits for a replica.
@@ -70,26 +63,22 @@ impl Replication {
 
 impl Server<'_> {
     /// Lets a SETSLOT wait that gives slots to this server or opens some, until a replica knows of that.
-    pub(crate) fn set_slot_step(&mut self, client: Place, args: Args<'_>) -> RequestStep {
+    pub(crate) fn set_slot_step(&mut self, client: Place, args: Args<'_>) -> Step {
         let (earlier, stamp) = (self.take_request(client), self.control.replication.report_stamp());
         let subject = self.control.cluster.as_ref().and_then(|cluster| cluster.subject_of(args));
         // A queued SETSLOT can't wait. It fails when it runs, if it would have to.
         let Some(subject) = subject.filter(|_| self.control.clients[client].multi.is_none()) else {
-            return RequestStep::Runs;
+            return Ok(None);
         };
         let kind = Kind::SetSlot(stamp);
         let announced = earlier.filter(|it| it.kind == kind).map(|it| it.offset);
-        let until_ms = match self.judge_request(subject, earlier, announced) {
-            Ok(until_ms) => until_ms,
-            Err(step) => {
-                // The next report takes the announcement back.
-                self.control.replication.joined |= matches!(step, RequestStep::Fails(_));
-                return step;
-            }
-        };
+        let judged = self.judge_request(subject, earlier, announced);
+        // The next report takes the announcement back.
+        self.control.replication.joined |= judged.is_err();
+        let Some(until_ms) = judged? else { return Ok(None) };
         if announced.is_none() {
             if self.with_cluster(|cluster, server| cluster.tell_new_slots(server, args)) != Some(true) {
-                return RequestStep::Runs;
+                return Ok(None);
             }
             self.control.replication.requests.reports = stamp.0;
             self.control.clients[client].has_told_slots = true;
@@ -99,14 +88,14 @@ impl Server<'_> {
     }
 
     /// Lets a MIGRATE of keys of a slot, or its EXEC, wait until a replica has their last writes.
-    pub(crate) fn migrate_step(&mut self, client: Place, slot: Slot) -> RequestStep {
+    pub(crate) fn migrate_step(&mut self, client: Place, slot: Slot) -> Step {
         self.departure_step(client, slot, Kind::Migrate(slot, self.end_of_wait(Subject::SetSlot, 0)))
     }
 
     /// Lets a GETKEYSINSLOT that finds no key wait until a replica has none either.
-    pub(crate) fn empty_list_step(&mut self, client: Place, slot: Slot) -> RequestStep {
+    pub(crate) fn empty_list_step(&mut self, client: Place, slot: Slot) -> Step {
         match self.doubt_about_empty_list(slot) {
-            Some(text) => RequestStep::Fails(text),
+            Some(text) => Err(text),
             None => self.departure_step(client, slot, Kind::EmptyList),
         }
     }
@@ -129,11 +118,11 @@ impl Server<'_> {
         is_refused.then_some(MOVE_CANNOT_WAIT)
     }
 
-    fn departure_step(&mut self, client: Place, slot: Slot, kind: Kind) -> RequestStep {
+    fn departure_step(&mut self, client: Place, slot: Slot, kind: Kind) -> Step {
         let earlier = self.take_request(client);
         let waits = self.control.cluster.as_ref().is_some_and(|cluster| cluster.confirms_departures(slot));
         if !waits {
-            return RequestStep::Runs;
+            return Ok(None);
         }
         let is_outdated = |it: &HeldRequest| match it.kind {
             Kind::Migrate(_, until_ms) => {
@@ -142,9 +131,9 @@ impl Server<'_> {
             _ => false,
         };
         let asked = earlier.filter(|it| !is_outdated(it));
-        let until_ms = match self.judge_request(Subject::Departure, earlier, asked.map(|it| it.offset)) {
-            Ok(until_ms) => until_ms,
-            Err(step) => return step,
+        let Some(until_ms) = self.judge_request(Subject::Departure, earlier, asked.map(|it| it.offset))?
+        else {
+            return Ok(None);
         };
         let request = asked.unwrap_or_else(|| {
             // A replica that has taken over may have acknowledged all earlier entries.
@@ -156,24 +145,24 @@ impl Server<'_> {
         self.hold_request(request)
     }
 
-    /// Returns the time until which a request waits on, or else what happens to it. `offset` is absent if
+    /// Returns the time until which a request waits on, `None` if it runs, or its error. `offset` is absent if
     /// the replicas have yet to be asked.
     fn judge_request(
         &mut self,
         subject: Subject,
         earlier: Option<HeldRequest>,
         offset: Option<i64>,
-    ) -> Result<i64, RequestStep> {
+    ) -> Result<Option<i64>, &'static str> {
         let (phase, until_ms) = match earlier {
             None => (Phase::Due, self.end_of_wait(subject, 0)),
             Some(it) if it.until_ms <= self.data.now_ms => (Phase::Overdue, it.until_ms),
             Some(it) => (Phase::Held, it.until_ms),
         };
         match self.verdict(subject, phase, offset.unwrap_or(UNSENT)) {
-            Verdict::Hold => Ok(until_ms),
-            Verdict::Send => Err(RequestStep::Runs),
-            _ if subject == Subject::Departure => Err(RequestStep::Fails(MOVE_UNCONFIRMED)),
-            _ => Err(RequestStep::Fails(SLOT_UNCONFIRMED)),
+            Verdict::Hold => Ok(Some(until_ms)),
+            Verdict::Send => Ok(None),
+            _ if subject == Subject::Departure => Err(MOVE_UNCONFIRMED),
+            _ => Err(SLOT_UNCONFIRMED),
         }
     }
 
@@ -186,22 +175,16 @@ impl Server<'_> {
         offset
     }
 
-    fn hold_request(&mut self, request: HeldRequest) -> RequestStep {
-        // An acknowledgement wakes the client. It looks at the bus by itself.
-        let until_ms = Some(request.until_ms.min(self.data.now_ms.saturating_add_unsigned(CRON_MS)));
-        let why = Waiting::Informed { offset: request.offset };
-        self.control.clients[request.client].blocked = Some(Blocked { why, until_ms });
+    fn hold_request(&mut self, request: HeldRequest) -> Step {
         self.control.replication.requests.held.push(request);
-        RequestStep::Waits
+        Ok(Some(Reason::Replica { offset: request.offset, until_ms: request.until_ms }))
     }
 
     /// Ends the wait of a client. The writes that it has held try again when its turn is over.
     fn take_request(&mut self, client: Place) -> Option<HeldRequest> {
-        let requests = &mut self.control.replication.requests;
-        let request = requests.held.extract_if(.., |it| it.client == client).next()?;
-        if std::mem::take(&mut requests.has_held_writes) {
-            self.wake_postponed();
-        }
+        let request =
+            self.control.replication.requests.held.extract_if(.., |it| it.client == client).next()?;
+        self.wake_postponed_for(|reason| matches!(reason, Reason::Migrate { .. }));
         Some(request)
     }
 
@@ -211,39 +194,18 @@ impl Server<'_> {
         self.control.replication.joined |= request.is_some_and(|it| matches!(it.kind, Kind::SetSlot(_)));
     }
 
-    /// Returns whether a client that has sent its last byte waits for a replica, or briefly for other nodes.
-    /// Its program may have ended, so its request must run soon or fail.
-    pub(crate) fn waits_after_last_byte(&mut self, client: Place) -> bool {
-        let until_ms = self.end_of_wait(Subject::SetSlot, 0);
-        let requests = &mut self.control.replication.requests;
-        if let Some(request) = requests.held.iter_mut().find(|it| it.client == client) {
-            request.until_ms = request.until_ms.min(until_ms);
-            return true;
-        }
-        let is_paused = self.data.now_ms < self.control.views.operator_pauses_until_ms;
-        let blocked = self.control.clients[client].blocked.as_ref().filter(|_| !is_paused);
-        blocked.is_some_and(
-            |it| matches!(it, Blocked { why: Waiting::Pause, until_ms: Some(end) } if *end <= until_ms),
-        )
+    /// Lets the request of a client fail at this time at the latest. Returns false if it has none that is held.
+    pub(crate) fn shorten_held_request(&mut self, client: Place, until_ms: i64) -> bool {
+        let held = self.control.replication.requests.held.iter_mut().find(|it| it.client == client);
+        held.map(|request| request.until_ms = request.until_ms.min(until_ms)).is_some()
     }
 
-    /// Returns until when a write waits, if a MIGRATE waits whose slot it `may_use`. It is woken after that MIGRATE.
-    pub(crate) fn hold_for_migrate(&mut self, may_use: impl Fn(&Self, Slot) -> bool) -> Option<i64> {
-        let until_ms = self.control.replication.requests.held.iter().find_map(|it| match it.kind {
-            Kind::Migrate(slot, until_ms) if self.data.now_ms < until_ms && may_use(self, slot) => {
-                Some(until_ms)
-            }
+    /// Returns until when a write waits, if a MIGRATE is held whose slot it `may_use`.
+    pub(crate) fn end_of_held_migrate(&self, may_use: impl Fn(Slot) -> bool) -> Option<i64> {
+        self.control.replication.requests.held.iter().find_map(|it| match it.kind {
+            Kind::Migrate(slot, until_ms) if self.data.now_ms < until_ms && may_use(slot) => Some(until_ms),
             _ => None,
-        });
-        self.control.replication.requests.has_held_writes |= until_ms.is_some();
-        until_ms
-    }
-
-    /// Wakes the clients whose request a replica has confirmed.
-    pub(super) fn wake_informed(&self) {
-        for request in self.control.replication.requests.held.iter().filter(|it| self.is_known(it.offset)) {
-            self.control.clients[request.client].outbox.wake.notify_one();
-        }
+        })
     }
 
     /// Whether a request may run that relies on the stream up to this offset.

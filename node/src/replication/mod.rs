@@ -43,7 +43,6 @@ pub(crate) use copy_from_replica::copy_from_replica;
 pub(crate) use durable::{FileWait, NO_AOF};
 pub(crate) use follow::CurrentData;
 pub use follow::{Link, Master};
-pub(crate) use held_requests::RequestStep;
 pub(crate) use leaving::leave_view;
 pub(crate) use lineage::seed;
 pub use repeater::Repeater;
