@@ -11,6 +11,7 @@ pub mod clients;
 mod cluster;
 pub mod commands;
 pub mod config;
+mod cron;
 pub mod data;
 mod disk;
 pub mod engine;
@@ -21,6 +22,7 @@ pub mod net;
 pub mod observe;
 pub mod offline;
 pub mod persistence;
+mod place;
 mod process;
 pub mod process_list;
 pub mod rdb;
@@ -29,6 +31,9 @@ pub mod resp;
 mod run;
 #[cfg(test)]
 mod seeded;
+pub mod shard;
+mod shutdown;
+mod storage;
 pub mod trace;
 
 /// Runs a node until it ends. `args` are the command-line arguments without the program's name.

@@ -18,7 +18,8 @@ use crate::config::{Config, key};
 use crate::data::Overdue;
 use crate::engine::{Engine, Offline, Server, Shared};
 use crate::observe::{Level, Log};
-use crate::persistence::{DumpStep, FileReader, LoadRules, load_aof_parts, load_found_journals, load_rdb};
+use crate::persistence::{DumpStep, FileReader, LoadRules};
+use crate::storage::{load_aof_parts, load_found_journals, load_rdb};
 
 /// Each database slows every repeated write down a little.
 const DATABASES: &[u8] = b"64";
@@ -158,7 +159,7 @@ fn dump_into(server: &mut Server<'_>, output: &mut dyn Write) -> Result<(), Stri
     let mut write =
         |piece: Vec<u8>| output.write_all(&piece).map_err(|e| format!("its dump can't be written: {e}"));
     loop {
-        match server.go_on_with_dump(&mut dump) {
+        match dump.go_on(&mut server.data.dbs) {
             DumpStep::More(piece) => write(piece)?,
             DumpStep::Done(piece) => return write(piece),
             DumpStep::Lost => return Err("its dump is incomplete".to_owned()),

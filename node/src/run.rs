@@ -15,12 +15,14 @@ use crate::clients::{attend, listen, listen_unix, start_rounds};
 use crate::cluster::Inquiry;
 use crate::commands;
 use crate::config::{Config, Invocation, StartError, key, parse_invocation};
-use crate::engine::{Commands, Engine, REDIS_VERSION, Shared, finish_shutdown, reclaim, sweep};
+use crate::cron::cron;
+use crate::engine::{Commands, Engine, REDIS_VERSION, Shared, reclaim, sweep};
 use crate::io_threads::IoThreads;
 use crate::net::tls::Tls;
 use crate::observe::{Level, Log};
-use crate::persistence::{convert_files, load_at_start, load_journals, write_gathered};
 use crate::process::{self, Supervisor, write_pidfile};
+use crate::shutdown::finish_shutdown;
+use crate::storage::{convert_files, load_at_start, load_journals, write_gathered};
 
 /// The function that makes a server a cluster node. Before clients are served, it puts its hook
 /// into [`crate::engine::Control::cluster`], publishes a route table and starts its tasks.
@@ -263,13 +265,5 @@ async fn let_peers_hear(shared: &Shared) {
             return;
         }
         tokio::time::sleep(BETWEEN).await;
-    }
-}
-
-async fn cron(shared: Shared) {
-    loop {
-        let hz = shared.borrow().control.config.int(key::HZ).max(1);
-        tokio::time::sleep(Duration::from_millis(1000 / hz.unsigned_abs())).await;
-        shared.borrow_mut().server().cron();
     }
 }

@@ -242,7 +242,7 @@ impl Connection {
             // Each command sees the time at which it starts.
             let now = server.control.command_end.take().unwrap_or_else(Instant::now);
             turn.keep_time(now, || server.tick());
-            if std::mem::replace(&mut has_run, true) && turn.is_over(now) {
+            if std::mem::replace(&mut has_run, true) && turn.has_ended(now) {
                 is_cut = true;
                 break;
             }

@@ -20,7 +20,7 @@ impl Turn {
         Self { end: now + TURN, next_millisecond: now }
     }
 
-    pub(super) fn is_over(&self, now: Instant) -> bool {
+    pub(super) fn has_ended(&self, now: Instant) -> bool {
         now >= self.end
     }
 
@@ -48,7 +48,7 @@ mod tests {
                 (known, readings) = (unix / 1000, readings + 1);
                 unix
             });
-            assert_eq!((known, turn.is_over(now)), (unix / 1000, nanos >= 1_000_000));
+            assert_eq!((known, turn.has_ended(now)), (unix / 1000, nanos >= 1_000_000));
         }
         assert!(readings < 20, "{readings}");
     }

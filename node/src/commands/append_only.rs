@@ -1,8 +1,7 @@
 //! BGREWRITEAOF (aof.c `bgrewriteaofCommand`).
 
-use super::Spec;
-use crate::engine::Call;
-use crate::persistence::RewriteOutcome;
+use crate::engine::{Call, Spec};
+use crate::storage::RewriteOutcome;
 
 /// The commands of this family.
 pub(super) const SPECS: &[Spec] =

@@ -1,12 +1,11 @@
 //! CONFIG (config.c `configGetCommand`, `configSetCommand`).
 
-use super::{Spec, help};
+use crate::commands::help;
 use crate::config::{Directive, find, key};
-use crate::engine::Call;
+use crate::engine::{Call, LOADING, Spec};
 use crate::net::SocketCache;
 use crate::net::tls::Tls;
 use crate::observe::Stats;
-use crate::persistence::LOADING;
 
 /// The commands of this family.
 pub(super) const SPECS: &[Spec] = &[Spec::new("config", -2, "", "slow", config_help)

@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use slotproof_model::shard::Event;
 
-use super::{Spec, digest, wrong_subcommand};
+use crate::commands::{digest, wrong_subcommand};
 use crate::config::key;
 use crate::data::{Expiry, StrRef, ValueRef};
-use crate::engine::{Blocked, Call, Waiting};
-use crate::persistence::ReloadRules;
+use crate::engine::{Blocked, Call, Spec, Waiting};
 use crate::rdb;
-use crate::replication::seed;
 use crate::resp::{Protocol, Reply, parse_f64, parse_i64};
+use crate::shard::seed;
+use crate::storage::ReloadRules;
 
 /// The commands of this family.
 pub(super) const SPECS: &[Spec] =

@@ -5,14 +5,11 @@ use std::fmt::Write;
 
 use slotproof_model::shard::NoSync;
 
-use super::{Spec, text};
+use crate::commands::text;
 use crate::config::key;
-use crate::engine::{Call, DumpContents, ReplyMode};
-use crate::replication::Backlog;
-use crate::replication::{
-    BLOCKS_CAPABILITY, FileWait, Link, NO_AOF, Replication, Report, backlog_size, named_node,
-};
+use crate::engine::{BLOCKS_CAPABILITY, Call, FileWait, NO_AOF, ReplyMode, Spec};
 use crate::resp::parse_i64;
+use crate::shard::{Backlog, DumpContents, Link, Replication, Report, backlog_size, named_node};
 
 /// The commands of this family.
 pub(super) const SPECS: &[Spec] = &[

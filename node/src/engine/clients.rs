@@ -3,19 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::{Index, IndexMut};
 
-use super::Session;
-
-/// The index of a connected client in [`Clients`]. After the client has gone, another client may
-/// get it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Place(u32);
-
-impl Place {
-    /// Returns a number below the most clients that were ever connected at once.
-    pub(crate) fn index(self) -> usize {
-        self.0 as usize
-    }
-}
+use super::{Place, Session};
 
 /// The sessions of all connected clients.
 #[derive(Debug, Default)]

@@ -109,7 +109,7 @@ impl Control {
 
     /// Replaces the held replies of a client by errors. Its connection stays if possible, because clients
     /// repeat their requests after a closed one.
-    pub(super) fn give_up_output(&mut self, client: Place) {
+    pub(crate) fn give_up_output(&mut self, client: Place) {
         let session = &mut self.clients[client];
         if session.is_peer() {
             return session.kill();
@@ -190,7 +190,7 @@ impl Server<'_> {
     }
 
     /// Sends as much of a client's output as its socket takes. Returns false if it has none that works.
-    pub(super) fn send_now(&mut self, client: Place) -> bool {
+    pub(crate) fn send_now(&mut self, client: Place) -> bool {
         self.control.clients[client].stream.clone().is_some_and(|stream| {
             let mut stream = stream.borrow_mut();
             let write = |bytes: &[u8]| match stream.try_write(bytes) {

@@ -14,6 +14,7 @@ use slotproof_model::shard::commit::Reading;
 use slotproof_model::{Route, SLOTS, Slot, key_slot};
 
 use super::access::Origin;
+use super::refusals::{MISCONF, OOM};
 use super::request::{first_slot, migrated_slot, reads_now, route, runs_any, uses_any_slot, writes_now};
 use super::{Command, Control, Flag, Place, Reason, Server};
 use crate::resp::{Args, parse_i64};
@@ -44,16 +45,6 @@ pub(super) enum Refusal {
 
 /// The result of a check: the next check follows, or the request is decided.
 type Check<T = ()> = ControlFlow<Decision, T>;
-
-/// The error of commands that need memory while it is short.
-pub(super) const OOM: &str = "-OOM command not allowed when used memory > 'maxmemory'.";
-
-/// The error of writes after a save has failed.
-pub(super) const MISCONF: &str = "-MISCONF Redis is configured to save RDB snapshots, but it's currently \
-                                  unable to persist to disk. Commands that may modify the data set are \
-                                  disabled, because this instance is configured to report errors during \
-                                  writes if RDB snapshotting fails (stop-writes-on-bgsave-error option). Please \
-                                  check the Redis logs for details about the RDB error.";
 
 /// The answer to MIGRATE while writes are held after a stall. Its source is silent on the bus while it
 /// waits, so it would be replaced, and its successor would keep old copies of the keys.
@@ -303,7 +294,7 @@ fn check_pauses(server: &mut Server<'_>, client: Place, command: &'static Comman
             return wait(Reason::StoppedWrites);
         }
     }
-    if control.replication.holds_requests()
+    if control.holds_requests()
         && let Some(until_ms) = end_of_migrate(server, client, command, args)
     {
         return wait(Reason::Migrate { until_ms });
@@ -379,7 +370,7 @@ fn step_of_move(
     } else if command.changes_role() {
         let waits = server.control.commit.gate.has_view() && waits_for_epochs(server, client, args);
         Ok(waits.then_some(Reason::Epochs))
-    } else if command.has(Flag::IsMigrate) && !server.control.replication.imports_are_confirmed() {
+    } else if command.has(Flag::IsMigrate) && !server.control.imports_are_confirmed() {
         Ok(Some(Reason::Imports))
     } else if let Some(slot) = migrated_slot(&server.control.clients[client], command, args) {
         server.migrate_step(client, slot)

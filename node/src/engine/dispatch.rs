@@ -60,7 +60,7 @@ pub fn dispatch(server: &mut Server<'_>, client: Place, reply: &mut Reply, args:
         }
         Decision::Refuse(command, refusal) => refuse(server, client, reply, command, refusal),
     }
-    if server.control.replication.holds_requests() {
+    if server.control.holds_requests() {
         server.forget_request(client);
     }
     let session = &mut server.control.clients[client];
@@ -147,7 +147,7 @@ pub(crate) fn run(
         && server.control.clients[client].repeats
         && !reply.since(mark).starts_with(b"-")
     {
-        server.control.saves.journals.add(command, args);
+        server.add_to_journals(command, args);
     }
     if command.has(Flag::Write)
         && !command.has(Flag::IsScript)

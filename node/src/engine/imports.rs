@@ -126,4 +126,13 @@ impl Server<'_> {
         reply.truncate(mark);
         result
     }
+
+    /// Gives a command that a source or a master has sent to the journals, if it is a write.
+    #[cold]
+    pub(super) fn add_to_journals(&mut self, command: &Command, request: Args<'_>) {
+        let is_write = command.has(Flag::IsRepeated) && !command.has(Flag::IsShardPubSub);
+        if let Some(key) = command.keys(request).next().filter(|_| is_write) {
+            self.control.saves.journals.add(key_slot(key), request);
+        }
+    }
 }

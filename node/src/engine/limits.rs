@@ -1,9 +1,9 @@
 //! The limits of clients: the output that one may leave unread (`client-output-buffer-limit`), and
-//! the memory of all (`maxmemory-clients`). CLIENT PAUSE is here too.
+//! the memory of all (`maxmemory-clients`).
 
 use super::{Close, Control, Place, Server, Session};
-use crate::replication::backlog_size;
 use crate::resp::parse_i64;
+use crate::shard::backlog_size;
 
 /// The output limits of a class of clients. 0 means that there is no limit.
 #[derive(Clone, Copy, Debug, Default)]
@@ -51,15 +51,6 @@ pub(crate) fn clients_limit(value: &[u8], max_memory: usize) -> usize {
         None => number(value),
     };
     if limit == 0 { usize::MAX } else { limit.max(LEAST) }
-}
-
-/// A CLIENT PAUSE that is in force.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Pause {
-    /// When it ends, as Unix time in milliseconds.
-    pub until_ms: i64,
-    /// Whether all commands wait, and not only those that write.
-    pub all: bool,
 }
 
 impl Control {
@@ -176,30 +167,5 @@ impl Server<'_> {
             session.outbox.send_without_data(message);
             self.check_output(client);
         }
-    }
-
-    /// The pause that is in force.
-    pub(crate) fn paused(&mut self) -> Option<Pause> {
-        let pause = self.control.pause?;
-        if pause.until_ms <= self.data.now_ms {
-            self.end_pause();
-            return None;
-        }
-        Some(pause)
-    }
-
-    /// Begins, changes or ends a pause. During a pause expired keys stay in memory. Otherwise a
-    /// client that reads one would add a DEL to the stream.
-    pub(crate) fn set_pause(&mut self, pause: Option<Pause>) {
-        self.control.pause = pause;
-        self.refresh_overdue();
-    }
-
-    /// Ends CLIENT PAUSE and wakes the clients that wait for its end. During a failover, writes
-    /// still wait.
-    pub(crate) fn end_pause(&mut self) {
-        let fails_over = self.control.replication.fails_over();
-        self.set_pause(fails_over.then_some(Pause { until_ms: i64::MAX, all: false }));
-        self.control.clients.iter().for_each(|session| session.outbox.wake.notify_one());
     }
 }

@@ -330,7 +330,7 @@ impl Outbox {
     }
 
     /// Whether a reply to a request with an effect has not begun to leave.
-    pub(super) fn owes_reply_to_write(&self) -> bool {
+    pub(crate) fn owes_reply_to_write(&self) -> bool {
         self.parts.impact(self.left) > Some(Impact::None)
     }
 
@@ -385,7 +385,7 @@ impl Outbox {
     }
 
     /// Frees the buffer if all output is sent.
-    pub(super) fn release_spare(&mut self) {
+    pub(crate) fn release_spare(&mut self) {
         self.stream.release_spare();
         self.parts.release_spare();
         if self.holds.is_empty() {

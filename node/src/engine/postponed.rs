@@ -70,7 +70,7 @@ impl Server<'_> {
     /// Whether it is worth deciding over a postponed request again, before its time limit.
     pub(super) fn may_have_ended(&mut self, reason: Reason, has_limit: bool) -> bool {
         match reason {
-            Reason::Imports | Reason::Room => self.control.replication.imports_are_confirmed(),
+            Reason::Imports | Reason::Room => self.control.imports_are_confirmed(),
             Reason::Replica { offset, .. } => self.is_known(offset),
             // In a linearizable shard, other waits than that for a pause have a time limit too.
             _ => !has_limit || self.control.commit.gate.has_view() || self.paused().is_none(),
@@ -94,7 +94,7 @@ impl Server<'_> {
     /// Has a [throttled](Control::throttles) client woken when there may be room for more writes. Returns
     /// when to look at it again, if its wait has a limit.
     pub(crate) fn throttle(&mut self, client: Place) -> Option<i64> {
-        self.wait_for_aof(client);
+        self.control.throttled.push(client);
         let session = &self.control.clients[client];
         let is_next = session.blocked.is_none() || session.postponed().is_some_and(|it| !it.is_transfer());
         is_next.then(|| self.note_delay(client))?

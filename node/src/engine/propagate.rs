@@ -360,7 +360,7 @@ impl Server<'_> {
             }
             let control = &mut *self.control;
             let stamps = control.config.yes(key::AOF_TIMESTAMP_ENABLED);
-            control.aof.gather(&writes, stamps.then_some(self.data.now_ms / 1000));
+            control.aof.gather(writes.for_file(), stamps.then_some(self.data.now_ms / 1000));
             if writes.has_long && writes.parts.is_empty() && control.propagation.for_replicas {
                 self.feed_replicas(std::mem::take(&mut writes.bytes).into());
             } else {

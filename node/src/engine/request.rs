@@ -3,8 +3,8 @@
 use slotproof_model::{RequestKind, Route, RouteTable, Slot, key_slot};
 
 use super::{Command, Data, Flag, Session};
-use crate::replication::Replication;
 use crate::resp::Args;
+use crate::shard::Replication;
 
 /// Returns which node serves the request.
 pub(super) fn route(

@@ -9,11 +9,11 @@ use slotproof_model::SlotSet;
 use slotproof_model::migration::JobName;
 use slotproof_model::shard::commit::Delay;
 
-use super::{Blocked, Command, Outbox, Tracker, TrackingMode};
+use super::{Blocked, Command, FileWait, Outbox, Tracker, TrackingMode};
 use crate::acl::User;
 use crate::io_threads::ClientStream;
-use crate::replication::Replica;
 use crate::resp::{OwnedArgs, Protocol};
+use crate::shard::{DumpContents, Replica};
 
 /// The memory that a client may take for names, in bytes: those of its subscriptions, and of the
 /// keys that it watches or waits for.
@@ -90,18 +90,6 @@ pub struct Handshake {
     pub rdb_only: bool,
     /// What it wants in its dump.
     pub wants: DumpContents,
-}
-
-/// What a dump for a client has (REPLCONF RDB-FILTER-ONLY).
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum DumpContents {
-    /// Functions and keys.
-    #[default]
-    All,
-    /// Functions.
-    Functions,
-    /// Neither.
-    Nothing,
 }
 
 /// What a client has subscribed to.
@@ -223,7 +211,7 @@ pub struct Session {
     /// The group of the append-only file with the last write of its earlier turns.
     pub(crate) last_group: u64,
     /// Present if its last wait for replicas is that of WAITAOF.
-    pub(crate) file_wait: Option<crate::replication::FileWait>,
+    pub(crate) file_wait: Option<FileWait>,
     /// Whether its last requests have imported keys from another node and are not answered yet.
     pub(crate) has_imported: bool,
     /// Whether the answer to one of its last requests is ASK, and is not sent yet.

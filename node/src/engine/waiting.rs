@@ -123,3 +123,12 @@ pub(crate) struct KeyWait {
     /// The position of this request in the order of arrival.
     pub(super) number: u64,
 }
+
+/// What WAITAOF asks of this server's own file.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FileWait {
+    /// The group with the last write of the client.
+    pub(crate) group: u64,
+    /// Whether the client waits for that group.
+    pub(crate) local: bool,
+}

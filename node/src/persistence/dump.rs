@@ -9,17 +9,14 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use slotproof_model::shard::journal::Covered;
 use tokio::sync::Notify;
 
-use super::appending::Requests;
+use super::Requests;
 use super::scheduling::{Rests, ShortSlices};
-use crate::config::key;
-use crate::data::{Outline, Progress, SetAside, SnapshotSink, UseNote, ValuePart, ValueRef};
-use crate::engine::{REDIS_VERSION, Server, notice_request, notice_text};
-use crate::observe::unix_micros;
-use crate::persistence::version;
-use crate::rdb::{Dialect, IMPORT_FIELD, Piece, RdbFile, Sealer};
+use crate::data::{
+    Garbage, Keyspace, Outline, Progress, SetAside, SnapshotSink, UseNote, ValuePart, ValueRef,
+};
+use crate::rdb::{Piece, RdbFile, Sealer};
 
 /// A piece has about this number of bytes at most.
 pub(crate) const PIECE: usize = 64 * 1024;
@@ -66,7 +63,104 @@ pub(crate) enum RawStep {
 }
 
 impl Dump {
-    /// Leaves the compression and the checksum to the result. The pieces then come from [`Server::encode_dump`].
+    /// Begins the snapshot with the number `id` in all databases. With `began`, which is the current time, the
+    /// file says how keys were used. `wake` is notified if the dump is cut.
+    pub(crate) fn start(
+        id: u64,
+        dbs: &mut [Keyspace],
+        file: Form,
+        began: Option<i64>,
+        garbage: &Garbage,
+        wake: Arc<Notify>,
+    ) -> Self {
+        let output = Output {
+            file,
+            untaken: 0,
+            most: usize::MAX,
+            cut: false,
+            keys: 0,
+            taken_keys: 0,
+            piece_keys: u64::MAX,
+            taken: Instant::now(),
+            until: Instant::now(),
+            looked: 0,
+            asked: false,
+            copied: 0,
+            kept: 0,
+            aside: garbage.unevictable.set_aside(0),
+            wake,
+        };
+        let output = Arc::new(Mutex::new(output));
+        let (mut left, mut total) = (Vec::new(), 0);
+        for (number, db) in dbs.iter_mut().enumerate().filter(|(_, db)| !db.is_empty()) {
+            left.insert(0, number);
+            total += db.len() as u64;
+            lock(&output).file.sizes(number, db.len(), db.expires());
+            let to = Database { number, output: Arc::clone(&output) };
+            db.start_snapshot(id, Arc::new(Mutex::new(to)), began);
+        }
+        Self { id, output, left, total, rests: Rests::new(), _slices: ShortSlices::new() }
+    }
+
+    /// Writes the next piece.
+    pub fn go_on(&mut self, dbs: &mut [Keyspace]) -> DumpStep {
+        match self.take_turn(dbs) {
+            Progress::More => DumpStep::More(lock(&self.output).end_turn(Form::take)),
+            Progress::Done => DumpStep::Done(lock(&self.output).end_turn(Form::take)),
+            Progress::Lost => DumpStep::Lost,
+        }
+    }
+
+    /// Like [`Self::go_on`], after [`Self::seal_later`].
+    pub(crate) fn encode(&mut self, dbs: &mut [Keyspace]) -> RawStep {
+        let progress = self.take_turn(dbs);
+        let mut output = lock(&self.output);
+        let is_due = output.file.ready() >= PIECE || output.piece_keys != u64::MAX;
+        match progress {
+            Progress::More => RawStep::More(output.end_turn(|file| is_due.then(|| file.take_piece()))),
+            Progress::Done => RawStep::Done(output.end_turn(Form::take_piece)),
+            Progress::Lost => RawStep::Lost,
+        }
+    }
+
+    /// Writes keys for one turn.
+    fn take_turn(&mut self, dbs: &mut [Keyspace]) -> Progress {
+        {
+            let mut output = lock(&self.output);
+            let now = Instant::now();
+            let turn = (now - output.taken) / 2;
+            let turn = if self.rests.begin_turn(turn <= SHORTEST_TURN) { SHORTEST_TURN } else { turn };
+            (output.asked, output.until) = (true, now + turn.clamp(SHORTEST_TURN, LONGEST_TURN));
+        }
+        while let Some(&number) = self.left.last() {
+            // SWAPDB may have given the keys to another database. A value that was begun comes first.
+            let within_value = lock(&self.output).file.is_within_value();
+            let has = |number: &usize| dbs[*number].has_snapshot(self.id, within_value);
+            let number = Some(number).filter(has).or_else(|| (0..dbs.len()).find(has));
+            let progress = number.map(|number| dbs[number].go_on_with_snapshot(self.id));
+            match progress.unwrap_or(Progress::Lost) {
+                Progress::More => return Progress::More,
+                Progress::Done => drop(self.left.pop()),
+                Progress::Lost => {
+                    self.end(dbs);
+                    return Progress::Lost;
+                }
+            }
+        }
+        let mut output = lock(&self.output);
+        if output.file.ready() > PIECE {
+            return Progress::More;
+        }
+        output.file.finish();
+        Progress::Done
+    }
+
+    /// Ends the dump before it is done.
+    pub fn end(&self, dbs: &mut [Keyspace]) {
+        dbs.iter_mut().for_each(|db| db.end_snapshot(self.id));
+    }
+
+    /// Leaves the compression and the checksum to the result. The pieces then come from [`Self::encode`].
     pub(crate) fn seal_later(&self) -> Sealer {
         match &mut lock(&self.output).file {
             Form::Rdb(file) => file.seal_later(),
@@ -132,14 +226,14 @@ impl Dump {
 
 /// The form in which the keys are written.
 #[derive(Debug)]
-enum Form {
+pub(crate) enum Form {
     Rdb(RdbFile),
     /// Requests that create the keys.
     Requests(Requests),
 }
 
 impl Form {
-    fn library(&mut self, text: &[u8]) {
+    pub(crate) fn library(&mut self, text: &[u8]) {
         match self {
             Self::Rdb(file) => file.library(text),
             Self::Requests(file) => file.library(text),
@@ -405,153 +499,5 @@ impl SnapshotSink for Database {
 
     fn is_cut(&self) -> bool {
         lock(&self.output).cut
-    }
-}
-
-impl Server<'_> {
-    /// Begins a dump of the current data. `fields` are added to the usual fields of an RDB file.
-    /// `wake` is notified if the dump is cut.
-    pub fn start_dump(&mut self, fields: &[(&str, &[u8])], wake: Arc<Notify>) -> Dump {
-        self.start_dump_in(Dialect::default(), fields, wake)
-    }
-
-    /// Returns whether a hash has a field with an expiry. A dump then needs a [`Dialect`].
-    pub(crate) fn has_expiring_fields(&self) -> bool {
-        self.data.dbs.iter().any(|db| db.expiring_hashes() > 0)
-    }
-
-    /// Like [`Server::start_dump`], with the form that hashes with expiring fields get.
-    pub(crate) fn start_dump_in(
-        &mut self,
-        dialect: Dialect,
-        fields: &[(&str, &[u8])],
-        wake: Arc<Notify>,
-    ) -> Dump {
-        let position = self.stream_fields();
-        let dialect = self.has_expiring_fields().then_some(dialect);
-        let control = &*self.control;
-        let yes = |key| control.config.yes(key);
-        let mut file = RdbFile::in_dialect(
-            dialect,
-            yes(key::RDBCOMPRESSION),
-            yes(key::RDBCHECKSUM),
-            self.data.encoding_limits,
-        );
-        file.field("redis-ver", REDIS_VERSION.as_bytes());
-        file.field("redis-bits", usize::BITS.to_string().as_bytes());
-        file.field("ctime", (unix_micros() / 1_000_000).to_string().as_bytes());
-        file.field("used-mem", control.used_memory().to_string().as_bytes());
-        let mut names = position.iter().map(|(name, _)| *name).chain(fields.iter().map(|(name, _)| *name));
-        let covered = control.saves.journals.covered.as_ref();
-        if names.any(version::covers_field) || !control.moves.imports.is_empty() || covered.is_some() {
-            file.field(version::FIELD, version::VERSION.to_string().as_bytes());
-        }
-        position.iter().for_each(|(name, value)| file.field(name, value));
-        fields.iter().for_each(|(name, value)| file.field(name, value));
-        control.moves.imports.iter().for_each(|notice| file.field(IMPORT_FIELD, &notice_text(notice)));
-        covered.iter().for_each(|covered| file.field(Covered::FIELD, covered.text().as_bytes()));
-        self.start_snapshots(Form::Rdb(file), wake)
-    }
-
-    /// Begins a dump that consists of requests, as in an append-only file.
-    pub fn start_dump_as_requests(&mut self) -> Dump {
-        let stamps = self.control.config.yes(key::AOF_TIMESTAMP_ENABLED);
-        let mut file = Requests::new(stamps.then_some(self.data.now_ms / 1000));
-        self.control.moves.imports.iter().for_each(|notice| file.request(notice_request(notice).args()));
-        self.start_snapshots(Form::Requests(file), Arc::default())
-    }
-
-    fn start_snapshots(&mut self, mut file: Form, wake: Arc<Notify>) -> Dump {
-        let (now, control) = (self.data.now_ms, &mut *self.control);
-        control.scripts.libraries.iter().for_each(|library| file.library(&library.text));
-        let output = Output {
-            file,
-            untaken: 0,
-            most: usize::MAX,
-            cut: false,
-            keys: 0,
-            taken_keys: 0,
-            piece_keys: u64::MAX,
-            taken: Instant::now(),
-            until: Instant::now(),
-            looked: 0,
-            asked: false,
-            copied: 0,
-            kept: 0,
-            aside: control.garbage.unevictable.set_aside(0),
-            wake,
-        };
-        let output = Arc::new(Mutex::new(output));
-        // As in Redis, the file says how keys were used if the eviction policy needs that.
-        let policy = control.config.bytes(key::MAXMEMORY_POLICY);
-        let began = (policy.ends_with(b"lru") || policy.ends_with(b"lfu")).then_some(now);
-        control.dumps += 1;
-        let (id, mut left, mut total) = (control.dumps, Vec::new(), 0);
-        for (number, db) in self.data.dbs.iter_mut().enumerate().filter(|(_, db)| !db.is_empty()) {
-            left.insert(0, number);
-            total += db.len() as u64;
-            lock(&output).file.sizes(number, db.len(), db.expires());
-            let to = Database { number, output: Arc::clone(&output) };
-            db.start_snapshot(id, Arc::new(Mutex::new(to)), began);
-        }
-        Dump { id, output, left, total, rests: Rests::new(), _slices: ShortSlices::new() }
-    }
-
-    /// Writes the next piece of a dump.
-    pub fn go_on_with_dump(&mut self, dump: &mut Dump) -> DumpStep {
-        match self.take_turn(dump) {
-            Progress::More => DumpStep::More(lock(&dump.output).end_turn(Form::take)),
-            Progress::Done => DumpStep::Done(lock(&dump.output).end_turn(Form::take)),
-            Progress::Lost => DumpStep::Lost,
-        }
-    }
-
-    /// Like [`Server::go_on_with_dump`], after [`Dump::seal_later`].
-    pub(crate) fn encode_dump(&mut self, dump: &mut Dump) -> RawStep {
-        let progress = self.take_turn(dump);
-        let mut output = lock(&dump.output);
-        let is_due = output.file.ready() >= PIECE || output.piece_keys != u64::MAX;
-        match progress {
-            Progress::More => RawStep::More(output.end_turn(|file| is_due.then(|| file.take_piece()))),
-            Progress::Done => RawStep::Done(output.end_turn(Form::take_piece)),
-            Progress::Lost => RawStep::Lost,
-        }
-    }
-
-    /// Writes keys for one turn.
-    fn take_turn(&mut self, dump: &mut Dump) -> Progress {
-        {
-            let mut output = lock(&dump.output);
-            let now = Instant::now();
-            let turn = (now - output.taken) / 2;
-            let turn = if dump.rests.begin_turn(turn <= SHORTEST_TURN) { SHORTEST_TURN } else { turn };
-            (output.asked, output.until) = (true, now + turn.clamp(SHORTEST_TURN, LONGEST_TURN));
-        }
-        while let Some(&number) = dump.left.last() {
-            // SWAPDB may have given the keys to another database. A value that was begun comes first.
-            let within_value = lock(&dump.output).file.is_within_value();
-            let has = |number: &usize| self.data.dbs[*number].has_snapshot(dump.id, within_value);
-            let number = Some(number).filter(has).or_else(|| (0..self.data.dbs.len()).find(has));
-            let progress = number.map(|number| self.data.dbs[number].go_on_with_snapshot(dump.id));
-            match progress.unwrap_or(Progress::Lost) {
-                Progress::More => return Progress::More,
-                Progress::Done => drop(dump.left.pop()),
-                Progress::Lost => {
-                    self.end_dump(dump);
-                    return Progress::Lost;
-                }
-            }
-        }
-        let mut output = lock(&dump.output);
-        if output.file.ready() > PIECE {
-            return Progress::More;
-        }
-        output.file.finish();
-        Progress::Done
-    }
-
-    /// Ends a dump before it is done.
-    pub fn end_dump(&mut self, dump: &Dump) {
-        self.data.dbs.iter_mut().for_each(|db| db.end_snapshot(dump.id));
     }
 }

@@ -3,26 +3,23 @@
 //! A hand-over waits for the journals in place of snapshots, so it writes only the keys that move.
 //! [`slotproof_model::shard::journal`] decides when a start loads a journal, and when a snapshot replaces it.
 
-mod load;
-
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use slotproof_model::migration::{JobName, Notice};
 use slotproof_model::shard::journal;
-use slotproof_model::{Progress, SlotSet, key_slot};
+use slotproof_model::{Progress, Slot, SlotSet};
 
-use super::{DataFiles, FileWriter, Replacement, version};
+use super::{FileWriter, Replacement, version};
 use crate::config::{Config, key};
+use crate::data::Garbage;
 use crate::disk;
-use crate::engine::{Command, Control, Flag, Server};
 use crate::rdb::crc64;
 use crate::resp::{Args, write_request};
-pub(crate) use load::{load_found_journals, load_journals};
 
 /// A journal of version 1 has only the writes that follow a snapshot with the import. One of version 2 has no blocks.
-const VERSION: u64 = 3;
+pub(crate) const VERSION: u64 = 3;
 /// The thread gets about this number of bytes at once.
 const PIECE: usize = 64 * 1024;
 /// The import of a target waits while more bytes than this are not written.
@@ -48,18 +45,27 @@ pub(crate) struct Journals {
 
 impl Journals {
     /// Finds the journals of earlier processes, and removes the unfinished ones.
-    fn find(&mut self, config: &Config) {
+    pub(crate) fn find(&mut self, config: &Config) {
         self.files.extend(files_with(config, ""));
         for (_, path) in files_with(config, UNFINISHED) {
             let _ = disk::remove_file(path);
         }
     }
 
-    /// Adds a command that a source or a master has sent, if it writes to the slots of a journal.
-    #[cold]
-    pub(crate) fn add(&mut self, command: &Command, request: Args<'_>) {
-        let key = command.keys(request).next().filter(|_| command.has(Flag::IsRepeated));
-        let Some(slot) = key.filter(|_| !command.has(Flag::IsShardPubSub)).map(key_slot) else { return };
+    /// Opens the journal of an import. If its thread cannot be started, the import has none.
+    pub(crate) fn begin(&mut self, job: JobName, slots: SlotSet, config: &Config, garbage: &Arc<Garbage>) {
+        let [path, temporary] = ["", UNFINISHED].map(|end| path_of(job, config, end));
+        let file =
+            Replacement { temporary, path: path.clone(), incremental_fsync: true, turn: Arc::default() };
+        if let Ok(writer) = FileWriter::start(file, garbage) {
+            writer.leave_cache();
+            self.files.insert(job, path.clone());
+            self.open.insert(job, Journal { slots, path, writer, ready: first_line(VERSION), crc: Some(0) });
+        }
+    }
+
+    /// Adds a write to the journals that have its slot.
+    pub(crate) fn add(&mut self, slot: Slot, request: Args<'_>) {
         self.open.retain(|_, journal| !journal.slots.contains(slot) || journal.add(request));
     }
 
@@ -70,7 +76,7 @@ impl Journals {
     }
 
     /// Returns the journals that a snapshot with these imports replaces, if it is written to `dbfilename`.
-    pub(super) fn replaced_by(&self, imports: &[Notice], config: &Config) -> Vec<JobName> {
+    pub(crate) fn replaced_by(&self, imports: &[Notice], config: &Config) -> Vec<JobName> {
         let beside = self.files.iter().filter(|(job, path)| **path == path_of(**job, config, ""));
         beside.map(|(job, _)| *job).filter(|job| journal::is_replaced(*job, imports)).collect()
     }
@@ -130,7 +136,7 @@ impl Journal {
         }
     }
 
-    fn finish(&mut self, end: Progress) {
+    pub(crate) fn finish(&mut self, end: Progress) {
         self.ready.extend(end_line(end));
         self.write_ready();
         if let Some(crc) = self.crc.take() {
@@ -145,55 +151,6 @@ impl Journal {
             *crc = crc64(*crc, &piece);
             self.writer.write(piece);
         }
-    }
-}
-
-impl Control {
-    /// Returns the name of a journal that this start needs and has not found, and the slots of its keys.
-    pub(crate) fn missing_journal(&self) -> Option<String> {
-        const SHOWN: usize = 16;
-        let has_snapshots = !self.aof.is_on() && self.has_snapshots();
-        let job = self.saves.journals.missing(&self.moves.imports).filter(|_| has_snapshots)?;
-        let slots = self.saves.journals.recorded.iter().filter(|(it, _)| *it == job);
-        let ranges =
-            slots.flat_map(|(_, slots)| slots.ranges()).map(|(first, last)| format!("{first}-{last}"));
-        let mut ranges = Vec::from_iter(ranges.take(SHOWN + 1));
-        ranges.iter_mut().skip(SHOWN).for_each(|range| *range = "...".into());
-        Some(format!("{}{job} (slots {})", place(&self.config).1, ranges.join(",")))
-    }
-}
-
-impl Server<'_> {
-    /// Begins the journal of an import that has no key yet. An import without one waits for a snapshot.
-    pub(crate) fn begin_journal(&mut self, job: JobName, slots: SlotSet) {
-        if self.control.data_files() != DataFiles::Snapshot || self.journal_end().is_none() {
-            return;
-        }
-        let [path, temporary] = ["", UNFINISHED].map(|end| path_of(job, &self.control.config, end));
-        let file =
-            Replacement { temporary, path: path.clone(), incremental_fsync: true, turn: Arc::default() };
-        if let Ok(writer) = FileWriter::start(file, &self.control.garbage) {
-            writer.leave_cache();
-            let journals = &mut self.control.saves.journals;
-            journals.files.insert(job, path.clone());
-            journals
-                .open
-                .insert(job, Journal { slots, path, writer, ready: first_line(VERSION), crc: Some(0) });
-        }
-    }
-
-    /// Ends the journal of an import after its last write.
-    pub(crate) fn finish_journal(&mut self, job: JobName) {
-        self.hand_over();
-        let (end, open) = (self.journal_end(), &mut self.control.saves.journals.open);
-        match (open.get_mut(&job), end) {
-            (Some(journal), Some(end)) => journal.finish(end),
-            _ => drop(open.remove(&job)),
-        }
-    }
-
-    fn journal_end(&self) -> Option<Progress> {
-        self.control.replication.lineage().journal_end(&self.stream(), self.control.saves.progress)
     }
 }
 
@@ -214,12 +171,12 @@ fn remove(path: &Path) {
 }
 
 /// Returns the directory of the journals, and the start of their names.
-fn place(config: &Config) -> (PathBuf, String) {
+pub(crate) fn place(config: &Config) -> (PathBuf, String) {
     (std::env::current_dir().unwrap_or_default(), format!("{}.import-", config.text(key::DBFILENAME)))
 }
 
 /// Returns the files of journals whose names have this end.
-pub(super) fn files_with(config: &Config, end: &str) -> Vec<(JobName, PathBuf)> {
+pub(crate) fn files_with(config: &Config, end: &str) -> Vec<(JobName, PathBuf)> {
     let (directory, prefix) = place(config);
     let job = |name: &str| JobName::parse(name.strip_prefix(&prefix)?.strip_suffix(end)?.as_bytes());
     let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
@@ -231,14 +188,14 @@ fn path_of(job: JobName, config: &Config, end: &str) -> PathBuf {
     directory.join(format!("{prefix}{job}{end}"))
 }
 
-fn first_line(number: u64) -> Vec<u8> {
+pub(crate) fn first_line(number: u64) -> Vec<u8> {
     format!("{}{number}\r\n", version::LINE_START).into_bytes()
 }
 
-fn end_line(end: Progress) -> Vec<u8> {
+pub(crate) fn end_line(end: Progress) -> Vec<u8> {
     format!("#end {:016x} {:016x}\r\n", end.history, end.offset).into_bytes()
 }
 
-fn last_line(crc: u64) -> Vec<u8> {
+pub(crate) fn last_line(crc: u64) -> Vec<u8> {
     format!("#crc64 {crc:016x}\r\n").into_bytes()
 }

@@ -1,50 +1,41 @@
-//! Reads, writes and replaces the files that hold the data set. Threads do this, so that clients
-//! never wait for a disk.
+//! The files that hold the data set, and what a server knows of them. Threads read, write and replace them,
+//! so that clients never wait for a disk.
 //!
-//! `aof`, `reading`, `writing` and `locks` handle the files. The other modules connect them with
-//! the engine: `saving` and `dump` write snapshots, `appending` appends the writes, and `loading`,
-//! `rdb_load` and `reload` load the data set. `keeping` protects the files whose data is not in use.
+//! `aof`, `reading`, `writing` and `locks` handle the files, and `dump` encodes the keys. `appending`,
+//! `saving`, `journal`, `keeping` and `loading` have the state that the engine holds. Nothing here knows the
+//! engine: `storage` decides when a file is written or loaded.
 
 pub mod aof;
-mod appending;
-mod barrier;
+pub(crate) mod appending;
 pub(crate) mod dump;
-mod journal;
-mod keeping;
-mod leftovers;
-mod loading;
+pub(crate) mod journal;
+pub(crate) mod keeping;
+pub(crate) mod loading;
 mod locks;
 pub(crate) mod rdb_load;
 mod reading;
-mod reload;
 pub(crate) mod saving;
-mod scheduling;
+pub(crate) mod scheduling;
 mod sealing;
 pub(crate) mod version;
 mod writing;
 
-pub(crate) use appending::Aof;
-pub(crate) use appending::{
-    Requests, RewriteOutcome, convert_files, load_aof, load_aof_parts, write_gathered,
-};
-pub(crate) use barrier::{Barrier, DataFiles, Waiter};
+use crate::data::{Garbage, ValueRef};
+use crate::memory;
+
+pub(crate) use crate::storage::{Barrier, DataFiles, convert_files, load_journals};
+pub(crate) use appending::{Aof, Requests};
 pub(crate) use dump::RawStep;
 pub use dump::{Dump, DumpStep};
-pub(crate) use journal::{Journals, load_found_journals, load_journals};
+pub(crate) use journal::Journals;
 pub use loading::Loading;
-pub(crate) use loading::load_rdb;
-pub(crate) use loading::{LOADING, load_at_start};
 pub(crate) use locks::{InUse, NameLocks};
 pub(crate) use rdb_load::StreamPosition;
 pub use rdb_load::{LoadRules, LoadStep, Loaded, RdbLoad};
 pub(crate) use reading::FileReader;
-pub(crate) use reload::ReloadRules;
-pub(crate) use saving::Saves;
+pub(crate) use saving::{Saves, Waiter};
 pub(crate) use sealing::Sealing;
 pub(crate) use writing::{FileWriter, Replacement, WriteError};
-
-use crate::data::{Garbage, ValueRef};
-use crate::memory;
 
 /// Returns short requests that create a key which does not exist yet. [`aof::AofReader`] splits them.
 /// `expiry` is a Unix time in milliseconds.

@@ -93,7 +93,7 @@ impl FileWriter {
     }
 
     /// Like [`Self::start`]. The thread calls `rename` to put the new file in its place.
-    pub(super) fn start_with(
+    pub(crate) fn start_with(
         replacement: Replacement,
         accounts: &Arc<Garbage>,
         rename: impl Fn(&Path, &Path) -> io::Result<()> + Send + 'static,
@@ -151,7 +151,7 @@ impl FileWriter {
     }
 
     /// Returns the size that the file has so far.
-    pub(super) fn written(&self) -> u64 {
+    pub(crate) fn written(&self) -> u64 {
         self.progress.written.load(Ordering::Relaxed)
     }
 

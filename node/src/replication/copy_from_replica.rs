@@ -4,45 +4,20 @@
 //! its master. So the master first lets it connect: it answers CONTINUE, and sends no write. That
 //! changes no data of the replica, and works with redis-server and Valkey too.
 
-use std::borrow::Cow;
 use std::time::Duration;
 
-use slotproof_model::shard::{self, Event, Limit, Request, Service, Wait};
+use slotproof_model::shard::{self, Event, Limit};
 use slotproof_model::{Address, NodeId};
 use tokio::time::{Instant, sleep};
 
 use super::full_sync::receive_dump;
 use super::link::{Answer, Wire, begin_sync};
-use super::{Replication, seed, with_server};
 use crate::config::key;
-use crate::engine::{Command, Control, Server, Shared};
-use crate::persistence::LOADING;
-use crate::resp::Args;
+use crate::engine::{Control, Server, Shared, with_server};
+use crate::shard::{Lender, seed};
 
-/// At most this number of replicas may connect during one attempt.
-const MOST_LENDERS: usize = 64;
 /// How often a wait checks whether it is over.
 const LOOK: Duration = Duration::from_millis(20);
-
-/// The text of [`Service::NotReady`].
-const NOT_READY: &str = "-ERR operation not permitted while I wait for the data of my replica";
-
-/// The replica whose data is to be copied.
-#[derive(Debug)]
-pub(super) struct Lender {
-    wait: Wait,
-    /// The ids of the clients that were let in. Other replicas with the same data are let in too.
-    clients: Vec<u64>,
-}
-
-/// Why a node does not join its cluster.
-#[derive(Debug)]
-pub(super) struct StaysOut {
-    /// A name of the cause, for programs.
-    kind: &'static str,
-    /// The cause and the way out, in one line.
-    reason: String,
-}
 
 impl Control {
     /// Returns why this node does not join its cluster: the kind of cause, and a line for an operator.
@@ -50,39 +25,6 @@ impl Control {
         // A command of an operator ends the wait before the inquiry notices that.
         let stays_out = self.replication.stays_out.as_ref().filter(|_| self.loading.is_some());
         stays_out.map(|it| (it.kind, &it.reason[..]))
-    }
-
-    /// Returns the error for a command that may not run while data is loaded, or `None` for an exception.
-    pub(crate) fn error_while_loading(&self, command: &Command, args: Args<'_>) -> Option<Cow<'static, str>> {
-        let request = match command.full_name {
-            "ping" => Request::Ping,
-            "dbsize" => Request::DbSize,
-            "cluster|myid" => Request::MyId,
-            "cluster|saveconfig" => Request::SaveConfig,
-            "psync" if args.len() > 2 => Request::Psync(&args[1], &args[2]),
-            name if name.split('|').next() == Some("cluster") => Request::Cluster,
-            _ => Request::Other,
-        };
-        let Replication { lender, stays_out, .. } = &self.replication;
-        let wait = match lender {
-            _ if self.loading.is_some_and(|loading| loading.is_alone) => &Wait::Alone,
-            Some(lender) if lender.clients.len() < MOST_LENDERS => &lender.wait,
-            _ => &Wait::Loading,
-        };
-        Some(match wait.serve(request) {
-            Service::Run => return None,
-            Service::ClusterDown => "-CLUSTERDOWN The cluster is down".into(),
-            Service::NotReady => NOT_READY.into(),
-            _ => stays_out.as_ref().map_or(LOADING.into(), |it| format!("-LOADING {}", it.reason).into()),
-        })
-    }
-}
-
-impl Replication {
-    /// Notes why this node does not join its cluster, or that it joins.
-    pub(crate) fn set_stays_out(&mut self, why: Option<(&'static str, &str)>) {
-        let line = |text: &str| text.replace(char::is_control, "?");
-        self.stays_out = why.map(|(kind, reason)| StaysOut { kind, reason: line(reason) });
     }
 }
 

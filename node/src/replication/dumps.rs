@@ -8,68 +8,25 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use slotproof_model::shard::{FilePlace, Origin, Start};
+use slotproof_model::shard::{Origin, Start};
 use tokio::sync::Notify;
 use tokio::task::{spawn_local, yield_now};
 use tokio::time::{Instant, timeout};
 
-use super::{Stage, with_server};
 use crate::config::key;
 use crate::disk;
-use crate::engine::{Close, Control, DumpContents, Place, Server, Shared};
+use crate::engine::{Close, Control, Place, Server, Shared, with_server};
 use crate::observe::random_hex;
-use crate::persistence::dump::{Dump, DumpStep};
 use crate::persistence::rdb_load::delay;
-use crate::persistence::{FileReader, FileWriter, RawStep, Replacement, Sealing};
+use crate::persistence::{Dump, DumpStep, FileReader, FileWriter, RawStep, Replacement, Sealing};
 use crate::rdb::RdbFile;
-use crate::replication::Backlog;
+use crate::shard::{Backlog, DumpContents, SharedDump, Stage};
 
 /// How many bytes of a dump are made before the slowest replica has taken the earlier ones.
 const AHEAD: u64 = 128 * 1024;
 
 /// This much of a dump may wait to be written to the disk, in bytes.
 const MOST_UNWRITTEN: usize = 16 << 20;
-
-/// A dump that is on its way to replicas.
-#[derive(Debug)]
-pub(super) struct SharedDump {
-    /// The source of its pieces. Absent while the next piece is made, and at the end.
-    source: Option<Dump>,
-    /// The pieces that are ready, and that some replica has not taken yet.
-    pub(super) pieces: Backlog,
-    /// Whether all of it is ready.
-    is_whole: bool,
-    /// The position in the stream when the dump began. The replicas continue the stream there.
-    position: u64,
-    /// The mark after the last byte. Empty if the replicas learn the size first.
-    mark: String,
-    /// What it has.
-    contents: DumpContents,
-    /// Whether it is being written to a file first, because a replica has to know its size. No
-    /// replica has got any of it then.
-    pub(super) is_collected: bool,
-    /// Notified when there may be something to do for it.
-    pub(super) wake: Arc<Notify>,
-}
-
-impl SharedDump {
-    /// Returns how many bytes were written early because keys were about to change.
-    pub(super) fn ready(&self) -> usize {
-        self.source.as_ref().map_or(0, Dump::ready)
-    }
-
-    /// Whether more bytes were ready than may wait. The rest of the dump is lost then.
-    pub(super) fn is_cut(&self) -> bool {
-        self.source.as_ref().is_some_and(Dump::is_cut)
-    }
-}
-
-impl super::Replication {
-    /// Returns the memory of the pieces of a dump that wait for replicas, in bytes.
-    pub(crate) fn dump_memory(&self) -> usize {
-        self.dump.as_ref().map_or(0, |dump| dump.pieces.memory())
-    }
-}
 
 /// Whether the next piece of a dump can be made.
 enum Room {
@@ -211,31 +168,6 @@ impl Collector {
 const LOST: &str = "too much of the dump waited, or the keys were exchanged as a whole";
 
 impl Server<'_> {
-    /// Returns the position of the data in the replication stream, as fields of an RDB file.
-    /// Without a stream only a cluster node names its place, in a field that Redis ignores.
-    pub(crate) fn stream_fields(&mut self) -> Vec<(&'static str, Vec<u8>)> {
-        // Writes before the file belong to the stream before that position. Only FLUSHALL begins a file
-        // within a transaction, which stays whole: its writes may come again, for nothing is left.
-        let scripts = &self.control.scripts;
-        if scripts.transaction.is_none() && scripts.run.is_none() {
-            self.hand_over();
-        }
-        let replication = &self.control.replication;
-        let FilePlace::Stream { id, offset } = replication.lineage().snapshot_place(&self.stream()) else {
-            let mark = self.mark().filter(|_| self.control.cluster_enabled());
-            return Vec::from_iter(mark.map(|mark| (Origin::FIELD, mark)));
-        };
-        let db = match &replication.master {
-            Some(master) => master.db,
-            None => self.control.propagation.selected().unwrap_or(0),
-        };
-        vec![
-            ("repl-stream-db", db.to_string().into_bytes()),
-            ("repl-id", id.into_bytes()),
-            ("repl-offset", offset.to_string().into_bytes()),
-        ]
-    }
-
     /// The replicas at a stage whose connections are open.
     fn replicas_at(&self, stage: Stage) -> Vec<Place> {
         let clients = &self.control.clients;
@@ -412,7 +344,7 @@ impl Server<'_> {
             self.control.replication.dump = None;
             if let Some(source) = source {
                 self.control.log.warning("Diskless rdb transfer, last replica dropped: the dump ends");
-                self.end_dump(&source);
+                source.end(&mut self.data.dbs);
             }
             self.start_due_dump();
             return Room::NoReplica;
@@ -432,7 +364,7 @@ impl Server<'_> {
         source.bound(untaken + dump.pieces.len(), most);
         source.limit_keys(if delay.is_zero() { u64::MAX } else { 1 });
         let before = source.taken_keys();
-        let step = self.encode_dump(&mut source);
+        let step = source.encode(&mut self.data.dbs);
         let pause = source.pause(delay, source.taken_keys() - before, self.control.stats.commands);
         if let Some(dump) = &mut self.control.replication.dump
             && !matches!(step, RawStep::Done(_))

@@ -4,62 +4,22 @@
 //! they wait only until a time limit. Then the master asks the replica with `PSYNC ... FAILOVER` to
 //! become the master, and follows it.
 
-use crate::engine::{Pause, Place, Server};
+use slotproof_model::NodeId;
 
-/// A failover that is under way.
-#[derive(Debug)]
-pub(super) struct Failover {
-    /// The address of the replica that has to become the master. Without one, the first replica
-    /// that has all of the stream is taken.
-    target: Option<(String, u16)>,
-    /// The end of the time that the replica has, as Unix time in milliseconds.
-    until_ms: Option<i64>,
-    /// Whether the replica becomes the master at the end of that time even if it does not have all
-    /// of the stream.
-    force: bool,
-    in_progress: bool,
-    /// The earlier CLIENT PAUSE, which continues after the failover.
-    pause_before: Option<Pause>,
-}
-
-impl Failover {
-    /// Whether this server has begun to follow the replica.
-    pub(super) fn is_in_progress(&self) -> bool {
-        self.in_progress
-    }
-}
-
-impl super::Replication {
-    /// What INFO calls the state of a failover.
-    pub(crate) fn failover_state(&self) -> &'static str {
-        match &self.failover {
-            None => "no-failover",
-            Some(failover) if failover.in_progress => "failover-in-progress",
-            Some(_) => "waiting-for-sync",
-        }
-    }
-
-    /// Whether a failover is under way.
-    pub(crate) fn fails_over(&self) -> bool {
-        self.failover.is_some() || self.awaits_successor
-    }
-}
+use crate::engine::{Place, Server};
+use crate::resp::Args;
+use crate::shard::Failover;
 
 impl Server<'_> {
     /// Holds back all writes while a replica takes over by CLUSTER FAILOVER, or lets them go on.
     pub fn hold_writes(&mut self, hold: bool) {
         if hold {
-            let before = self.paused();
-            let all = before.is_some_and(|pause| pause.all);
-            self.set_pause(Some(Pause { until_ms: i64::MAX, all }));
-            self.control.replication.pause_before = before;
+            self.pause_for_failover();
             self.control.replication.awaits_successor = true;
         } else {
             self.control.replication.awaits_successor = false;
             self.control.aof.wake();
-            self.end_pause();
-            let before = self.control.replication.pause_before.take();
-            self.set_pause(before.filter(|pause| pause.until_ms > self.data.now_ms));
+            self.end_pause_for_failover();
         }
     }
 
@@ -105,12 +65,9 @@ impl Server<'_> {
             }
             None => self.control.log.notice("FAILOVER requested to any replica."),
         }
-        let pause_before = self.paused();
-        let all = pause_before.is_some_and(|pause| pause.all);
-        self.set_pause(Some(Pause { until_ms: i64::MAX, all }));
+        self.pause_for_failover();
         let until_ms = timeout_ms.map(|ms| self.data.now_ms.saturating_add(ms));
-        self.control.replication.failover =
-            Some(Failover { target, until_ms, force, in_progress: false, pause_before });
+        self.control.replication.failover = Some(Failover { target, until_ms, force, in_progress: false });
         // The replicas are asked for their offsets.
         self.control.replication.asks = true;
         Ok(())
@@ -166,9 +123,17 @@ impl Server<'_> {
 
     /// Lets clients write again after a failover.
     pub(super) fn end_failover(&mut self) {
-        if let Some(failover) = self.control.replication.failover.take() {
-            self.end_pause();
-            self.set_pause(failover.pause_before.filter(|pause| pause.until_ms > self.data.now_ms));
+        if self.control.replication.failover.take().is_some() {
+            self.end_pause_for_failover();
         }
     }
+}
+
+/// The request in the stream with which a master asks a replica to take over. The name of the replica follows these words.
+pub(crate) const REQUEST: [&str; 3] = ["CLUSTER", "FAILOVER", "REPLICAID"];
+
+/// Returns the replica that a request of the stream asks to take over, or `None` for any other request.
+pub(super) fn asked_successor(request: Args<'_>) -> Option<NodeId> {
+    let is_it = request.len() == 4 && request.iter().take(3).eq(REQUEST.map(str::as_bytes));
+    is_it.then(|| NodeId::parse(&request[3]).ok())?
 }

@@ -5,138 +5,12 @@
 //! [`super::link`] connects to the master and repeats its stream.
 
 use slotproof_model::shard::{Event, Outcome};
-use slotproof_model::{Copied, SlotSet};
-use tokio::task::{AbortHandle, spawn_local};
+use tokio::task::spawn_local;
 
 use super::link::keep_link;
-use super::seed;
 use crate::config::key;
-use crate::data::{Overdue, has_expired};
-use crate::engine::{Command, Control, Place, Server};
-use crate::resp::Args;
-
-/// The state of a replica's connection with its master.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Link {
-    /// There is no connection.
-    Connect,
-    /// The connection is being opened.
-    Connecting,
-    /// Master and replica agree on where the stream begins.
-    Handshake,
-    /// A dump is received and loaded.
-    Transfer,
-    /// The master's stream is repeated.
-    Connected,
-}
-
-impl Link {
-    /// Returns the name that ROLE shows.
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::Connect => "connect",
-            Self::Connecting => "connecting",
-            Self::Handshake => "handshake",
-            Self::Transfer => "sync",
-            Self::Connected => "connected",
-        }
-    }
-}
-
-/// The master that this server follows.
-#[derive(Debug)]
-pub struct Master {
-    /// The host of the master. Empty if the address is not known.
-    pub host: String,
-    /// The port of the master.
-    pub port: u16,
-    /// The state of the connection with it.
-    pub link: Link,
-    /// When something last came from it, as Unix time in milliseconds.
-    pub heard_ms: i64,
-    /// When its stream last brought something, as of the last end of the connection. An answer in a
-    /// handshake does not count, because it brings no data, and may come from another server.
-    stream_heard_ms: Option<i64>,
-    /// Since when the connection has been down, as Unix time in milliseconds. Absent if it has
-    /// never been up.
-    pub down_since_ms: Option<i64>,
-    /// The size of the dump that is received, in bytes; 0 if that is not known.
-    pub dump_size: u64,
-    /// How many bytes of the dump have arrived.
-    pub dump_read: u64,
-    /// How many bytes of the stream have arrived. All before [`super::Replication::position`] have
-    /// been repeated.
-    pub read: u64,
-    /// The internal client that repeats the stream. Present while the connection is up.
-    pub(super) client: Option<Place>,
-    /// The database that the stream has selected, before any open transaction. This server may lack it.
-    pub(super) db: usize,
-    /// Whether the master has asked for the offset of this server.
-    pub(super) ack_requested: bool,
-    /// The offset that the master had when it accepted this connection. Absent if it is still starting.
-    pub(super) accepted_at: Option<u64>,
-    /// The slots that it has reported last, in its stream or with a dump.
-    reported_slots: Option<SlotSet>,
-    task: Option<AbortHandle>,
-}
-
-/// Names a time in which a server has kept its role, and no other data has replaced its own.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct CurrentData(u64);
-
-impl super::Replication {
-    /// Notes the slots that the master of this server has reported.
-    pub(crate) fn note_reported_slots(&mut self, slots: SlotSet) {
-        if let Some(master) = &mut self.master {
-            master.reported_slots = Some(slots);
-        }
-    }
-
-    /// Returns what the stream of its master has brought this server.
-    pub(crate) fn copied(&self, has_keys: bool) -> Copied<'_> {
-        let reported = self.master.as_ref().and_then(|master| master.reported_slots.as_ref());
-        Copied::new(self.lineage().has_data_of_shard(has_keys), reported)
-    }
-}
-
-impl Master {
-    /// The offset up to which the stream has been received.
-    pub(crate) fn read_offset(&self) -> i64 {
-        i64::try_from(self.read).unwrap_or(i64::MAX)
-    }
-}
-
-impl Control {
-    /// Returns the state of the connection with the master, or `None` if this server has no master.
-    pub fn link(&self) -> Option<Link> {
-        self.replication.master.as_ref().map(|master| master.link)
-    }
-
-    /// Whether this server repeats the stream of a master now.
-    pub(crate) fn reads_stream(&self) -> bool {
-        self.link() == Some(Link::Connected)
-    }
-
-    /// Returns `None` while the data may be behind what this server had before a restart: it is a replica
-    /// that has not caught up with its master.
-    pub(crate) fn current_data(&self) -> Option<CurrentData> {
-        let replication = &self.replication;
-        let has_caught_up = |master: &Master| {
-            master.link == Link::Connected
-                && master.accepted_at.is_some_and(|at| at <= replication.position())
-        };
-        replication.master.as_ref().is_none_or(has_caught_up).then_some(CurrentData(replication.breaks))
-    }
-
-    /// Returns how long ago this server last received a part of its master's stream, in milliseconds.
-    /// `None` means that it has no master, and `i64::MAX` that it has never had its data.
-    pub(crate) fn data_age_ms(&self, now_ms: i64) -> Option<i64> {
-        let master = self.replication.master.as_ref()?;
-        let heard =
-            if master.link == Link::Connected { Some(master.heard_ms) } else { master.stream_heard_ms };
-        Some(heard.map_or(i64::MAX, |heard| (now_ms - heard).max(0)))
-    }
-}
+use crate::engine::{Place, Server};
+use crate::shard::{Link, Master, seed};
 
 impl Server<'_> {
     /// Makes this server a replica of the master at an address, or a master. Nothing happens if it
@@ -245,56 +119,6 @@ impl Server<'_> {
         }
         self.control.propagation.select_again();
         self.refresh_overdue();
-    }
-
-    /// Notes keys with an expiry that a client has written to this replica. This server has to
-    /// delete them itself when they expire.
-    pub(crate) fn note_own_write(&mut self, command: &Command, args: Args<'_>) {
-        /// The largest number of such keys. Further ones stay until the master deletes them, or
-        /// until this server is a master.
-        const MOST: usize = 1 << 20;
-        let (selected, own) = (self.data.selected, &mut self.control.replication.own_expiring);
-        let crosses_databases = matches!(command.full_name, "move" | "copy");
-        for number in if crosses_databases { 0..self.data.dbs.len() } else { selected..selected + 1 } {
-            for key in command.keys(args) {
-                let expires =
-                    self.data.dbs[number].get_even_expired(key).is_some_and(|(_, expiry)| expiry.is_some());
-                if expires && own.len() < MOST {
-                    own.push_back((number, key.into()));
-                }
-            }
-        }
-    }
-
-    /// Deletes expired keys that clients have written to this replica.
-    pub(super) fn expire_own_keys(&mut self) {
-        /// How many keys one call checks.
-        const AT_ONCE: usize = 1000;
-        let (now, own) = (self.data.now_ms, &mut self.control.replication.own_expiring);
-        for _ in 0..own.len().min(AT_ONCE) {
-            let Some((number, key)) = own.pop_front() else { return };
-            let Some(db) = self.data.dbs.get_mut(number) else { continue };
-            match db.get_even_expired(&key) {
-                Some((_, Some(when))) if !has_expired(when, now) => own.push_back((number, key)),
-                Some((_, Some(_))) => {
-                    let before = db.set_overdue(Overdue::Dropped);
-                    db.get_or_expire(&key, now);
-                    db.set_overdue(before);
-                }
-                _ => {}
-            }
-        }
-    }
-
-    /// Sets what happens to expired keys. A replica leaves them to its master.
-    pub(crate) fn refresh_overdue(&mut self) {
-        let stay = self.control.replication.master.is_some()
-            || self.control.pause.is_some()
-            || self.is_paused_for_job();
-        // While writes are repeated, no key expires.
-        for db in self.data.dbs.iter_mut().filter(|db| db.overdue() != Overdue::Kept) {
-            db.set_overdue(if stay { Overdue::Hidden } else { Overdue::Dropped });
-        }
     }
 
     /// Ends the connection with the master, and returns the state of that master.

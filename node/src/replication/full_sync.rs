@@ -25,15 +25,14 @@ use tokio::task::{spawn_local, yield_now};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::link::{Ended, Wire, with_master};
-use super::{Link, with_server};
 use crate::config::key;
 use crate::data::{Keyspace, Overdue};
 use crate::disk;
-use crate::engine::{Control, Libraries, Server, Shared};
+use crate::engine::{Control, Libraries, Server, Shared, with_server};
 use crate::observe::{Log, unix_micros};
-use crate::persistence::saving::run_save;
-use crate::persistence::{FileReader, FileWriter, Replacement};
-use crate::persistence::{LoadRules, LoadStep, RdbLoad};
+use crate::persistence::{FileReader, FileWriter, LoadRules, LoadStep, RdbLoad, Replacement};
+use crate::shard::{Link, Loads};
+use crate::storage::run_save;
 use crate::trace::ShardEvent;
 
 /// This much may wait to be written to the disk, in bytes.
@@ -44,18 +43,6 @@ const SMALL_DUMP: u64 = 2 << 20;
 
 /// The length of the mark after a dump, in bytes.
 const MARK: usize = 40;
-
-/// How a dump is loaded, as far as a shutdown has to know it.
-#[derive(Debug, Default)]
-pub(super) enum Loads {
-    /// There was no old data.
-    #[default]
-    IntoNothing,
-    /// The old data stays whole meanwhile.
-    Beside,
-    /// The old data is dropped, and this file has the whole dump.
-    From(PathBuf),
-}
 
 /// How a replica finds the end of a dump.
 #[derive(Debug)]
@@ -456,27 +443,6 @@ async fn load(
     }
     source.finish(shared, load.offset(), load.rest()).await.map_err(Failure::Transfer)?;
     Ok(load)
-}
-
-impl Control {
-    /// Whether the append-only file is still that from before the last dump of a master.
-    pub(crate) fn aof_lacks_dump(&self) -> bool {
-        let aof = &self.aof;
-        let is_due = aof.is_rewriting() || aof.is_rewrite_scheduled() || aof.stats.last_rewrite_failed;
-        self.replication.rewrites_aof && aof.is_on() && is_due
-    }
-
-    /// Whether the append-only file does not have the data in memory, because of a dump or a load.
-    pub(crate) fn is_replacing_data(&self) -> bool {
-        self.link() == Some(Link::Transfer) || self.replication.has_dropped_data || self.loading.is_some()
-    }
-
-    /// Whether the data that clients would see is whole, so that it may replace the RDB file.
-    pub(crate) fn has_whole_data(&self) -> bool {
-        let is_beside =
-            matches!(self.replication.loads, Loads::Beside) && self.link() == Some(Link::Transfer);
-        self.loading.is_none() || is_beside
-    }
 }
 
 impl Server<'_> {

@@ -18,15 +18,14 @@ use slotproof_model::views::Confirmer;
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::BLOCKS_CAPABILITY;
+use super::Repeater;
 use super::full_sync::receive_dump;
-use super::report::NAME_CAPABILITY;
-use super::{Link, Master, Repeater, with_server};
 use crate::config::key;
-use crate::engine::{Close, Control, Server, Shared};
+use crate::engine::{BLOCKS_CAPABILITY, Close, Control, Server, Shared, with_server};
 use crate::net::{Client, Dialer, Login, is_timeout, line, probe};
 use crate::observe::{Log, unix_micros};
 use crate::resp::parse_i64;
+use crate::shard::{Link, Master, NAME_CAPABILITY};
 use crate::trace::ShardEvent;
 
 /// How long the next attempt waits after a failure.

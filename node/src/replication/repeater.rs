@@ -8,12 +8,12 @@ use std::time::{Duration, Instant};
 use slotproof_model::NodeId;
 use slotproof_model::shard::Event;
 
-use super::backlog::ADOPTED;
-use super::shutdown_failover::asked_successor;
+use super::failover::asked_successor;
 use crate::data::{KeysAhead, KnownKey};
 use crate::engine::{Call, Command, Flag, MAX_REPEATED_STRING, Place, Server, is_write_of_job, selected_by};
 use crate::net::Client;
 use crate::resp::{Args, Limits, OwnedArgs, Parser, Protocol, Reply, keys_ahead};
+use crate::shard::ADOPTED;
 
 /// An ECHO that begins with this text tells replicas the slots of their master.
 const SLOTS_OF_MASTER: &[u8] = b"slotproof-slots ";
@@ -40,7 +40,7 @@ impl Server<'_> {
             return;
         }
         self.propagate_dropped();
-        self.control.replication.requests.reports += 1;
+        self.control.held_requests.reports += 1;
         let text = [SLOTS_OF_MASTER, slots().as_bytes()].concat();
         self.control.propagation.add_for_replicas(OwnedArgs::new([&b"ECHO"[..], &text]).args());
     }

@@ -78,7 +78,7 @@ impl Follower {
     /// master has ended the dump.
     fn go_on(&mut self, master: &mut Node) -> Result<bool, String> {
         if let Some((dump, bytes)) = &mut self.dump {
-            match master.engine.server().go_on_with_dump(dump) {
+            match dump.go_on(&mut master.engine.data.dbs) {
                 DumpStep::Lost => return Ok(false),
                 DumpStep::More(piece) => {
                     bytes.extend(piece);
@@ -193,7 +193,7 @@ impl Shard {
         }
         let (mut dump, mut file) = (self.master.engine.server().start_dump(&[], Arc::default()), Vec::new());
         loop {
-            match self.master.engine.server().go_on_with_dump(&mut dump) {
+            match dump.go_on(&mut self.master.engine.data.dbs) {
                 DumpStep::More(piece) => file.extend(piece),
                 DumpStep::Done(piece) => break file.extend(piece),
                 DumpStep::Lost => return Err("the snapshot is lost".into()),

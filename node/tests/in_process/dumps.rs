@@ -25,7 +25,7 @@ fn a_large_value_is_written_in_small_pieces() {
             false => server.start_dump_as_requests(),
         };
         let mut pieces = 0;
-        while let DumpStep::More(piece) = server.go_on_with_dump(&mut dump) {
+        while let DumpStep::More(piece) = dump.go_on(&mut server.data.dbs) {
             assert!(piece.len() < LARGE, "a piece of {} bytes", piece.len());
             pieces += 1;
         }
@@ -59,7 +59,7 @@ fn a_dump_has_the_expiry_that_fields_had_when_it_began() {
         }
         node.engine.data.now_ms += 2;
         node.run("HRANDFIELD h");
-        match node.engine.server().go_on_with_dump(&mut dump) {
+        match dump.go_on(&mut node.engine.data.dbs) {
             DumpStep::More(piece) => reader.feed(&piece),
             DumpStep::Done(piece) => break reader.feed(&piece),
             DumpStep::Lost => panic!("the dump is lost"),

@@ -115,7 +115,7 @@ fn the_copies_of_a_snapshot_evict_no_keys() {
         assert!(dump.copied() > 4_000_000, "each write has copied its key");
         let left = server.keyspace().len();
         assert!((3950..=4010).contains(&left), "{left} keys: only new ones take the place of old ones");
-        while matches!(server.go_on_with_dump(&mut dump), DumpStep::More(_)) {
+        while matches!(dump.go_on(&mut server.data.dbs), DumpStep::More(_)) {
             write_keys(&mut server, client, 4099..4100);
         }
         drop(dump);
@@ -131,7 +131,7 @@ fn flushed_keys_that_a_snapshot_keeps_evict_no_new_keys() {
     let dump = server.start_dump(&[], Arc::default());
     server.keyspace().clear(false);
     write_keys(&mut server, client, 0..3900);
-    server.end_dump(&dump);
+    dump.end(&mut server.data.dbs);
     write_keys(&mut server, client, 3900..3901);
     assert_eq!(server.keyspace().len(), 3901);
 }

@@ -4,7 +4,8 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use slotproof_node::engine::{Call, ClusterHook, Server};
-use slotproof_node::replication::{Link, Repeater};
+use slotproof_node::replication::Repeater;
+use slotproof_node::shard::Link;
 
 use super::Node;
 

@@ -7,17 +7,16 @@ use std::time::{Duration, Instant};
 
 use slotproof_model::{Route, Slot, key_slot};
 
+use super::Compiled;
 use super::access::lend;
-use super::{Compiled, Script};
 use crate::config::key;
 use crate::engine::access::Origin;
-use crate::engine::decide::{MISCONF, OOM};
 use crate::engine::dispatch::{note_refusal, run};
 use crate::engine::propagate::Mark;
+use crate::engine::refusals::{MASTERDOWN, MISCONF, OOM};
 use crate::engine::request::route;
-use crate::engine::{Call, Command, Flag, Place, Server, ShutdownRules};
+use crate::engine::{Call, Command, Flag, Place, Script, Server, ShutdownRules};
 use crate::lua::Flags;
-use crate::replication::MASTERDOWN;
 use crate::resp::{Args, OwnedArgs, Reply};
 
 /// The time between two turns of the cluster bus during a script, at least.

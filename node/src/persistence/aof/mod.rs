@@ -4,7 +4,7 @@
 //! incremental files hold the writes since then. The manifest names the parts.
 
 mod files;
-pub(super) mod holes;
+pub(crate) mod holes;
 mod manifest;
 mod reader;
 

@@ -14,18 +14,18 @@ use crate::persistence::aof::{AppendedFile, Directory, Manifest, reason};
 const FLIGHTS: usize = 4;
 /// An fsync that takes less time than this is short. A group of writes waits at most this long for
 /// more clients to join it.
-pub(super) const SHORT_FSYNC: Duration = Duration::from_millis(1);
+pub(crate) const SHORT_FSYNC: Duration = Duration::from_millis(1);
 /// A buffer that is larger than this is freed, in bytes.
 const KEPT_CAPACITY: usize = 4 * 1024 * 1024;
 
 /// The file that writes go to.
 #[derive(Debug)]
-pub(super) struct Target {
-    pub(super) file: Arc<AppendedFile>,
+pub(crate) struct Target {
+    pub(crate) file: Arc<AppendedFile>,
     /// How many bytes are known to be written.
-    pub(super) len: u64,
+    pub(crate) len: u64,
     /// How many bytes from the start are durable.
-    pub(super) synced: u64,
+    pub(crate) synced: u64,
 }
 
 impl Target {
@@ -37,7 +37,7 @@ impl Target {
 
 /// A group of writes on its way to the file.
 #[derive(Debug)]
-pub(super) struct Flight {
+pub(crate) struct Flight {
     group: u64,
     at: u64,
     len: usize,
@@ -54,7 +54,7 @@ pub(super) struct Flight {
 
 /// The group that a thread writes next, without a detour through the main thread.
 #[derive(Debug, Default)]
-pub(super) struct Handoff(Mutex<Next>);
+pub(crate) struct Handoff(Mutex<Next>);
 
 #[derive(Debug, Default)]
 struct Next {
@@ -70,18 +70,18 @@ impl Handoff {
     }
 
     /// Notes that another thread begins to write.
-    pub(super) fn add_thread(&self) {
+    pub(crate) fn add_thread(&self) {
         self.lock().threads += 1;
     }
 
     /// Whether a group waits for a thread.
-    pub(super) fn has_next(&self) -> bool {
+    pub(crate) fn has_next(&self) -> bool {
         self.lock().ready.is_some()
     }
 
     /// Returns the next group for a thread that is done with one. Without a next group the thread
     /// ends.
-    pub(super) fn next(&self) -> Option<Work> {
+    pub(crate) fn next(&self) -> Option<Work> {
         let mut next = self.lock();
         let work = next.ready.take();
         next.threads -= usize::from(work.is_none());
@@ -91,7 +91,7 @@ impl Handoff {
 
 /// What a thread does for the file.
 #[derive(Debug)]
-pub(super) enum Work {
+pub(crate) enum Work {
     /// Writes a group.
     Write { to: Arc<AppendedFile>, at: u64, bytes: Vec<u8>, sync: bool },
     /// Ends one incremental file and begins the next.
@@ -102,7 +102,7 @@ pub(super) enum Work {
 
 /// The result of a piece of [`Work`].
 #[derive(Debug)]
-pub(super) enum Done {
+pub(crate) enum Done {
     Written {
         at: u64,
         bytes: Vec<u8>,
@@ -125,7 +125,7 @@ pub(super) enum Done {
 }
 
 impl Work {
-    pub(super) fn run(self) -> Done {
+    pub(crate) fn run(self) -> Done {
         match self {
             Self::Write { to, at, bytes, sync } => {
                 let begun = Instant::now();
@@ -179,7 +179,7 @@ impl Aof {
     /// way. Clients that have just got their replies often write again at once. If an fsync is short,
     /// one fsync should serve all of them. If it is long, a part of the clients is enough, because
     /// several fsyncs run at the same time.
-    pub(super) fn is_growing(&self) -> bool {
+    pub(crate) fn is_growing(&self) -> bool {
         if self.fsync != Fsync::Always || self.gathered.is_empty() || !self.flights.is_empty() {
             return false;
         }
@@ -241,7 +241,7 @@ impl Aof {
     }
 
     /// Returns the next piece of work, if there is any.
-    pub(super) fn next_work(&mut self, no_fsync: bool) -> Option<Work> {
+    pub(crate) fn next_work(&mut self, no_fsync: bool) -> Option<Work> {
         let waits = self.failure.as_ref().is_some_and(|failure| Instant::now() < failure.retry);
         let has_failed = self.flights.iter().any(|flight| matches!(flight.done, Some((_, Err(_)))));
         if self.is_changing || waits || has_failed {
@@ -272,7 +272,7 @@ impl Aof {
 
     /// Notes that a thread is done with the group at this offset. After a failure, all groups that are
     /// not acknowledged have to be written again, once all threads are done. Returns the failure then.
-    pub(super) fn written(&mut self, at: u64, bytes: Vec<u8>, result: io::Result<()>) -> Option<String> {
+    pub(crate) fn written(&mut self, at: u64, bytes: Vec<u8>, result: io::Result<()>) -> Option<String> {
         if let Some(flight) = self.flights.iter_mut().find(|flight| flight.at == at) {
             flight.done = Some((bytes, result));
         }
@@ -318,7 +318,7 @@ impl Aof {
     }
 
     /// Refuses writes until the file has been rewritten, if a failed fsync may have lost some.
-    pub(super) fn check_after_fsync(&mut self, why: &str) {
+    pub(crate) fn check_after_fsync(&mut self, why: &str) {
         if self.target.as_ref().is_some_and(|target| target.file.lacks_writes()) {
             (self.fsync_failure, self.scheduled) = (Some(why.to_owned()), true);
         }
@@ -326,7 +326,7 @@ impl Aof {
 
     /// Drops the gathered writes, because they are not needed any more, and releases all replies
     /// that wait for them.
-    pub(super) fn forget_writes(&mut self) {
+    pub(crate) fn forget_writes(&mut self) {
         self.gathered.clear();
         self.cut = None;
         (self.target, self.failure) = (None, None);

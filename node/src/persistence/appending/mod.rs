@@ -1,6 +1,6 @@
 //! The append-only file, as the server sees it (aof.c).
 //!
-//! [`Server::hand_over`] gathers the writes here before any reply is sent. The first reply that
+//! The engine gathers the writes here before any reply is sent. The first reply that
 //! acknowledges a write, and all output after it, is held back until that write is as safe as
 //! `appendfsync` asks for. So all clients that are ready share one write to the file, and one
 //! fsync:
@@ -15,14 +15,9 @@
 //!
 //! While the disk is slow or fails, the main thread leaves all writing to the other thread.
 
-mod barrier;
-mod convert;
-mod groups;
-mod load;
-mod name;
+pub(crate) mod groups;
 mod requests;
-mod rewrite;
-mod write;
+pub(crate) mod rewrite;
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -34,27 +29,21 @@ use slotproof_model::Progress;
 use slotproof_model::shard::durability::{Fsync, Log};
 use tokio::sync::Notify;
 
+use super::aof::holes::Guards;
+use super::aof::{Directory, Manifest};
+use super::{NameLocks, StreamPosition};
 use crate::config::{Config, key};
-use crate::engine::{Command, Control, Flag, Place, PropagatedWrites, Server};
-use crate::persistence::aof::holes::Guards;
-use crate::persistence::aof::{Directory, Manifest};
-use crate::persistence::{NameLocks, StreamPosition, version};
-
-pub(crate) use barrier::AofBarrier;
-pub(crate) use convert::convert_files;
 use groups::{Done, Flight, Handoff, Target};
-pub(crate) use load::{load_aof, load_aof_parts};
+use rewrite::{Limit, Rewrite};
+
 pub(crate) use requests::Requests;
-use rewrite::Rewrite;
-pub(crate) use rewrite::RewriteOutcome;
-pub(crate) use write::write_gathered;
 
 /// No more writes run while this number of bytes waits to be written.
 const MOST_GATHERED: usize = 64 * 1024 * 1024;
 
 /// Whether there is an append-only file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum State {
+pub(crate) enum State {
     #[default]
     Off,
     /// It is switched on, but no rewrite has succeeded yet.
@@ -66,116 +55,114 @@ enum State {
 
 /// Why the file cannot be written.
 #[derive(Debug)]
-struct Failure {
-    why: String,
+pub(crate) struct Failure {
+    pub(crate) why: String,
     /// When the next attempt is made.
-    retry: Instant,
+    pub(crate) retry: Instant,
 }
 
 /// How far the data goes at each stage on its way to the disk.
 #[derive(Clone, Copy, Debug, Default)]
-struct Reached {
+pub(crate) struct Reached {
     /// At the last mark that was gathered.
-    gathered: Progress,
-    written: Progress,
+    pub(crate) gathered: Progress,
+    pub(crate) written: Progress,
     /// What the running fsync beside the writes makes durable.
-    syncing: Progress,
-    durable: Progress,
+    pub(crate) syncing: Progress,
+    pub(crate) durable: Progress,
 }
 
 /// Writes on their way to the file, and all that is known of the file.
 #[derive(Debug)]
 pub(crate) struct Aof {
-    state: State,
+    pub(crate) state: State,
     /// Where the files are; absent until they are needed.
-    directory: Option<Directory>,
+    pub(crate) directory: Option<Directory>,
     /// Keeps other servers out of the directory, from its first use to the end of the process.
-    pub(super) locks: NameLocks,
-    manifest: Manifest,
+    pub(crate) locks: NameLocks,
+    pub(crate) manifest: Manifest,
     /// `appendfsync`, unless it is `auto`.
     directive: Option<Fsync>,
     is_master: bool,
     /// What follows from these two.
-    fsync: Fsync,
+    pub(crate) fsync: Fsync,
     /// Whether the start has cut an incomplete end off.
     pub(crate) was_cut: bool,
     /// The place in the stream at which the loaded files end, if the stream can continue there.
-    pub(in crate::persistence) stream_end: Option<StreamPosition>,
-    pub(crate) naming: name::Naming,
+    pub(crate) stream_end: Option<StreamPosition>,
+    pub(crate) naming: Naming,
     /// Whether the files are being loaded. Their writes must not be written to them again.
-    is_loading: bool,
+    pub(crate) is_loading: bool,
     /// The file that writes go to.
-    target: Option<Target>,
+    pub(crate) target: Option<Target>,
     /// Writes that no thread has taken yet.
-    gathered: Vec<u8>,
-    guards: Guards,
+    pub(crate) gathered: Vec<u8>,
+    pub(crate) guards: Guards,
     /// An empty buffer for the next writes.
     spare: Vec<u8>,
     /// Present if a new file begins within `gathered`: the position of its first byte, and the
     /// number of the group before it.
-    cut: Option<(usize, u64)>,
+    pub(crate) cut: Option<(usize, u64)>,
     /// The time that it takes to write a group: an average that prefers recent ones.
-    fsync_time: Duration,
+    pub(crate) fsync_time: Duration,
     /// How many clients were waiting when replies were last released, and when that was.
-    released: Option<(usize, Instant)>,
+    pub(crate) released: Option<(usize, Instant)>,
     /// The number of the group of writes that gathers now.
-    group: u64,
+    pub(crate) group: u64,
     /// The group to which the last writes belong.
-    last_group: u64,
+    pub(crate) last_group: u64,
     /// Groups up to this are as safe as `appendfsync` asks for.
-    kept: u64,
+    pub(crate) kept: u64,
     /// Present from the dump of a master until a rewrite has made it durable: the last group before the dump.
-    before_dump: Option<u64>,
+    pub(crate) before_dump: Option<u64>,
     /// Groups up to the first number are durable. The running fsync beside the writes reaches the second.
-    synced_group: u64,
-    syncing_group: u64,
+    pub(crate) synced_group: u64,
+    pub(crate) syncing_group: u64,
     /// Whether it was switched on, and what was durable, when that was last announced.
-    announced: (bool, Option<u64>),
+    pub(crate) announced: (bool, Option<u64>),
     /// For each reply to a write that is held back, the group that it waits for.
-    waiting: VecDeque<u64>,
-    /// The clients whose requests wait until there is room for more writes.
-    throttled: Vec<Place>,
+    pub(crate) waiting: VecDeque<u64>,
     /// Groups that threads are writing, in order.
-    flights: VecDeque<Flight>,
+    pub(crate) flights: VecDeque<Flight>,
     /// Where a writing thread finds its next group.
-    handoff: Arc<Handoff>,
+    pub(crate) handoff: Arc<Handoff>,
     /// Whether a thread opens or closes a file.
-    is_changing: bool,
+    pub(crate) is_changing: bool,
     /// Whether a thread is calling fsync beside the writes, and since when.
-    syncing: Option<Instant>,
+    pub(crate) syncing: Option<Instant>,
     /// When the last fsync beside the writes began.
-    synced: Option<Instant>,
+    pub(crate) synced: Option<Instant>,
     /// The disk is slow, so other threads write to it until this time.
-    slow_until: Option<Instant>,
-    done: (Sender<Done>, Receiver<Done>),
+    pub(crate) slow_until: Option<Instant>,
+    pub(crate) done: (Sender<Done>, Receiver<Done>),
     /// Notified when there is something to write, or when a thread is done.
-    ring: Arc<Notify>,
+    pub(crate) ring: Arc<Notify>,
     /// How long each write to the file is delayed, for tests (DEBUG AOF-FLUSH-SLEEP).
     pub(crate) delay: Duration,
-    failure: Option<Failure>,
+    pub(crate) failure: Option<Failure>,
     /// When a failure was last logged.
-    failure_logged: Option<Instant>,
+    pub(crate) failure_logged: Option<Instant>,
     /// Present if only a rewrite lets writes go on: the reason. An fsync has failed, so the file may
     /// lack writes, or the start could not create an incremental file.
-    fsync_failure: Option<String>,
-    rewrite: Option<Rewrite>,
+    pub(crate) fsync_failure: Option<String>,
+    pub(crate) rewrite: Option<Rewrite>,
     /// How many rewrites have begun, to tell them apart.
-    rewrites: u64,
+    pub(crate) rewrites: u64,
     /// Whether a rewrite has to begin as soon as possible.
-    scheduled: bool,
+    pub(crate) scheduled: bool,
     /// The last time stamp in the file, as Unix time in seconds.
     stamped: i64,
     /// Whether the file needs a new mark of its place in the history ([`slotproof_model::shard::Origin`]).
-    needs_mark: bool,
+    pub(crate) needs_mark: bool,
     /// Whether this process has named the version of its marks in the current file.
-    has_version: bool,
-    reached: Reached,
+    pub(crate) has_version: bool,
+    pub(crate) reached: Reached,
     /// The size of all files, and what it was after the last rewrite, in bytes.
-    size: u64,
-    base_size: u64,
-    limit: rewrite::Limit,
+    pub(crate) size: u64,
+    pub(crate) base_size: u64,
+    pub(crate) limit: Limit,
     /// Makes rewrites take turns, because they share a temporary file.
-    turn: Arc<Mutex<()>>,
+    pub(crate) turn: Arc<Mutex<()>>,
     /// Counters for INFO.
     pub(crate) stats: AofStats,
 }
@@ -204,7 +191,7 @@ impl Default for Aof {
             fsync: Fsync::default(),
             was_cut: false,
             stream_end: None,
-            naming: name::Naming::default(),
+            naming: Naming::default(),
             is_loading: false,
             target: None,
             gathered: Vec::new(),
@@ -219,7 +206,6 @@ impl Default for Aof {
             syncing_group: 0,
             announced: (false, None),
             waiting: VecDeque::new(),
-            throttled: Vec::new(),
             fsync_time: Duration::ZERO,
             released: None,
             flights: VecDeque::new(),
@@ -243,7 +229,7 @@ impl Default for Aof {
             reached: Reached::default(),
             size: 0,
             base_size: 0,
-            limit: rewrite::Limit::default(),
+            limit: Limit::default(),
             turn: Arc::default(),
             stats: AofStats::default(),
         }
@@ -300,13 +286,13 @@ impl Aof {
     }
 
     /// Adds writes to the current group. `now` is Unix time in seconds if time stamps are wanted.
-    pub(crate) fn gather(&mut self, writes: &PropagatedWrites, now: Option<i64>) {
+    pub(crate) fn gather<'w>(&mut self, writes: impl Iterator<Item = &'w [u8]>, now: Option<i64>) {
         if !self.gathers() {
             return;
         }
         let before = self.gathered.len();
         let unsynced = self.target.as_ref().map_or(0, Target::unsynced) + self.flying() as u64;
-        for piece in writes.for_file() {
+        for piece in writes {
             if let Some(now) = now.filter(|&now| now > self.stamped) {
                 self.stamped = now;
                 self.guards.annotate(&mut self.gathered, format!("#TS:{now}\r\n").as_bytes());
@@ -424,58 +410,29 @@ impl Aof {
         failure.filter(|_| self.is_on()).map(String::as_str)
     }
 
-    fn directory(&mut self, config: &Config) -> Directory {
+    pub(crate) fn directory(&mut self, config: &Config) -> Directory {
         let new = || Directory::new(config.bytes(key::APPENDDIRNAME), config.bytes(key::APPENDFILENAME));
         self.directory.get_or_insert_with(new).clone()
     }
 
     /// The temporary file of a rewrite.
-    fn temporary_base(&self) -> PathBuf {
+    pub(crate) fn temporary_base(&self) -> PathBuf {
         let name = format!("temp-rewriteaof-bg-{}.aof", std::process::id());
         self.directory.as_ref().map_or_else(PathBuf::new, |directory| directory.beside(name.as_bytes()))
     }
 }
 
-impl Control {
-    /// The error for a command that may not run because the append-only file cannot be written
-    /// (server.c `writeCommandsDeniedByDiskError`).
-    #[inline]
-    pub(crate) fn refused_by_aof(&self, client: Place, command: &Command) -> Option<String> {
-        let has_no_file = self.aof.facts().refuses_writes(self.link().is_none(), self.aof.gathers());
-        let why = self.aof.failure().or(has_no_file.then_some("it is not rewritten since the last dump"))?;
-        let queued = || self.clients[client].multi.as_ref().is_some_and(|multi| multi.writes);
-        let writes = command.has(Flag::Write) || command.has(Flag::IsExec) && queued();
-        (writes || command.full_name == "ping")
-            .then(|| format!("-MISCONF Errors writing to the AOF file: {why}"))
-    }
-}
-
-impl Server<'_> {
-    /// Ends the gathered writes with their place in the history, if this is a cluster node. After a
-    /// restart the marks show whether a master or its replica has the newer data.
-    fn gather_mark(&mut self) {
-        let is_cluster = self.control.cluster_enabled();
-        if is_cluster && self.control.aof.gathers() && std::mem::take(&mut self.control.aof.needs_mark) {
-            if let Some(mark) = self.control.replication.lineage().log_mark(&self.stream()) {
-                let aof = &mut self.control.aof;
-                if !std::mem::replace(&mut aof.has_version, true) {
-                    aof.guards.annotate(&mut aof.gathered, format!("{}\r\n", version::line()).as_bytes());
-                }
-                aof.guards.annotate(&mut aof.gathered, &mark);
-            }
-            self.control.aof.reached.gathered = self.progress();
-        }
-    }
-
-    /// Does the periodic work for the file, a few times a second.
-    pub(crate) fn aof_cron(&mut self) {
-        self.aof_file_cron();
-        self.aof_rewrite_cron();
-        self.renew_promise();
-    }
-
-    /// Has a client woken when there may be room for more writes.
-    pub(crate) fn wait_for_aof(&mut self, client: Place) {
-        self.control.aof.throttled.push(client);
-    }
+/// What the files know of the copy.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Naming {
+    /// The name that the start has loaded, or 0.
+    pub(crate) loaded: u64,
+    /// How far the loaded files go.
+    pub(crate) reach: Option<Progress>,
+    /// Whether this start or an interrupted one has cut their end off.
+    pub(crate) is_cut: bool,
+    /// The name beside the append-only file, or 0.
+    pub(crate) filed: u64,
+    /// The number of changes that the snapshot of the shutdown has.
+    pub(crate) saved_at_end: Option<u64>,
 }

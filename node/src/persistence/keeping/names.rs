@@ -98,13 +98,13 @@ fn entries(directory: &Path) -> impl Iterator<Item = PathBuf> {
 }
 
 /// Returns the kept files and directories in a directory.
-pub(super) fn kept_in(directory: &Path) -> impl Iterator<Item = PathBuf> {
+pub(crate) fn kept_in(directory: &Path) -> impl Iterator<Item = PathBuf> {
     let has_label = |start: &[u8]| [KEPT, SUPERSEDED].iter().any(|label| start.ends_with(label.as_bytes()));
     entries(directory).filter(move |path| split_number(path).is_some_and(|(start, _)| has_label(start)))
 }
 
 /// Returns the size of a kept file, or of the files in a kept directory.
-pub(super) fn bytes_of(kept: &Path) -> u64 {
+pub(crate) fn bytes_of(kept: &Path) -> u64 {
     let of_file =
         |path: &Path| fs::symlink_metadata(path).ok().filter(fs::Metadata::is_file).map(|it| it.len());
     of_file(kept)
@@ -136,12 +136,12 @@ fn link(from: &Path, to: &Path) -> io::Result<()> {
 }
 
 /// Keeps a file that is about to lose its name. Returns the new name, which begins with `stem`.
-pub(super) fn keep_file(path: &Path, stem: &Path, fate: Fate) -> io::Result<PathBuf> {
+pub(crate) fn keep_file(path: &Path, stem: &Path, fate: Fate) -> io::Result<PathBuf> {
     Series::read(stem, fate)?.add(|kept| is_one_file(path, kept), |kept| link(path, kept))
 }
 
 /// Keeps some files of a directory in a new directory beside it, and returns that.
-pub(super) fn keep_files(directory: &Path, files: &[PathBuf], fate: Fate) -> io::Result<PathBuf> {
+pub(crate) fn keep_files(directory: &Path, files: &[PathBuf], fate: Fate) -> io::Result<PathBuf> {
     let within = |kept: &Path, file: &Path| kept.join(file.file_name().unwrap_or_default());
     let has_all = |kept: &Path| files.iter().all(|file| is_one_file(file, &within(kept, file)));
     Series::read(directory, fate)?.add(has_all, |kept| {

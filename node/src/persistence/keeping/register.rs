@@ -19,26 +19,26 @@ const MAX_STORED_BYTES: u64 = 16 << 10;
 
 /// The size of a file, and the time of its last write. Renaming the file changes neither.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Stamp(u64, i64, i64);
+pub(crate) struct Stamp(u64, i64, i64);
 
 impl Stamp {
     /// Returns `None` if no data is lost with this name: it is free, or is no regular file.
-    pub(super) fn of(path: &Path) -> Option<Self> {
+    pub(crate) fn of(path: &Path) -> Option<Self> {
         let about = fs::symlink_metadata(path).ok().filter(fs::Metadata::is_file)?;
         Some(Self(about.len(), about.mtime(), about.mtime_nsec()))
     }
 
     /// Returns the time of the last write, as Unix time in seconds.
-    pub(super) fn seconds(self) -> i64 {
+    pub(crate) fn seconds(self) -> i64 {
         self.1
     }
 
-    pub(super) fn is_after(self, other: Self) -> bool {
+    pub(crate) fn is_after(self, other: Self) -> bool {
         (self.1, self.2) > (other.1, other.2)
     }
 
     /// Returns one stamp for all append-only files of a manifest: their total size, and the latest time.
-    pub(super) fn of_log(directory: &Directory, manifest: &Manifest) -> Option<Self> {
+    pub(crate) fn of_log(directory: &Directory, manifest: &Manifest) -> Option<Self> {
         let mut stamps = manifest.parts().map(|part| Self::of(&directory.path_of(&part.name)));
         let first = stamps.next()??;
         stamps.try_fold(first, |all, next| {
@@ -57,7 +57,7 @@ impl fmt::Display for Stamp {
 }
 
 /// Whether a name is that of a regular file that is not empty.
-pub(super) fn has_content(path: &Path) -> bool {
+pub(crate) fn has_content(path: &Path) -> bool {
     Stamp::of(path).is_some_and(|Stamp(bytes, ..)| bytes > 0)
 }
 
@@ -91,45 +91,45 @@ fn promising_line(promise: Promise) -> String {
 
 /// A data file. The first file of an append-only directory stands for all files there.
 #[derive(Clone, Debug)]
-pub(super) struct Known {
-    pub(super) path: PathBuf,
-    pub(super) stamp: Stamp,
-    pub(super) source: Source,
-    pub(super) fate: Fate,
+pub(crate) struct Known {
+    pub(crate) path: PathBuf,
+    pub(crate) stamp: Stamp,
+    pub(crate) source: Source,
+    pub(crate) fate: Fate,
     /// The append-only files that this snapshot has made outdated.
-    pub(super) covers: Option<Stamp>,
+    pub(crate) covers: Option<Stamp>,
     /// The append-only files that were there when this snapshot was begun or loaded.
-    pub(super) follows: Option<Stamp>,
+    pub(crate) follows: Option<Stamp>,
 }
 
 impl Known {
     /// Notes what has become of its content. A file that has to be kept no longer counts as this server's.
-    pub(super) fn note(&mut self, content: Content) {
+    pub(crate) fn note(&mut self, content: Content) {
         self.fate = self.fate.max(fate(Some(self.source), content));
         if self.fate == Fate::Keep {
             self.source = Source::Found;
         }
     }
 
-    pub(super) fn is_there(&self) -> bool {
+    pub(crate) fn is_there(&self) -> bool {
         Stamp::of(&self.path) == Some(self.stamp)
     }
 }
 
 /// The data files that a server knows.
 #[derive(Debug, Default)]
-pub(super) struct Register {
+pub(crate) struct Register {
     files: Vec<Known>,
     path: PathBuf,
     /// What an earlier process has stored.
     earlier: Option<String>,
     /// The promise that is stored.
-    pub(super) promise: Promise,
+    pub(crate) promise: Promise,
 }
 
 impl Register {
     /// Reads the stored part. A missing or damaged one only makes the server keep more files.
-    pub(super) fn read(path: PathBuf) -> Result<Self, String> {
+    pub(crate) fn read(path: PathBuf) -> Result<Self, String> {
         let mut text = String::new();
         let _ = File::open(&path).and_then(|file| file.take(MAX_STORED_BYTES).read_to_string(&mut text));
         version::check_line(text.as_bytes())
@@ -138,7 +138,7 @@ impl Register {
     }
 
     /// Takes over the promise of the earlier process, if that still holds.
-    pub(super) fn check_promise(&mut self, boot: u32, is_cut: bool) {
+    pub(crate) fn check_promise(&mut self, boot: u32, is_cut: bool) {
         let is_stored =
             |it: &Promise| self.earlier.as_ref().is_some_and(|text| text.contains(&promising_line(*it)));
         let stored = [Promise::Always, Promise::UntilReboot(boot)].into_iter().find(is_stored);
@@ -146,7 +146,7 @@ impl Register {
     }
 
     /// Returns where a file comes from, or `None` if it was put there since an earlier process ran.
-    pub(super) fn source(&self, stamp: Stamp) -> Option<Source> {
+    pub(crate) fn source(&self, stamp: Stamp) -> Option<Source> {
         let Some(earlier) = &self.earlier else { return Some(Source::Found) };
         [Source::Found, Source::Written, Source::Logged]
             .into_iter()
@@ -154,36 +154,36 @@ impl Register {
     }
 
     /// Whether an earlier process has written this snapshot after all writes of these append-only files.
-    pub(super) fn covers(&self, snapshot: Stamp, log: Stamp) -> bool {
+    pub(crate) fn covers(&self, snapshot: Stamp, log: Stamp) -> bool {
         self.earlier.as_ref().is_some_and(|earlier| earlier.contains(&covering_line(snapshot, log)))
     }
 
     /// Whether an earlier process has begun or loaded this snapshot after the last write to these append-only files.
-    pub(super) fn follows(&self, snapshot: Stamp, log: Stamp) -> bool {
+    pub(crate) fn follows(&self, snapshot: Stamp, log: Stamp) -> bool {
         self.covers(snapshot, log)
             || self.earlier.as_ref().is_some_and(|earlier| earlier.contains(&following_line(snapshot, log)))
     }
 
-    pub(super) fn files_mut(&mut self) -> impl Iterator<Item = &mut Known> {
+    pub(crate) fn files_mut(&mut self) -> impl Iterator<Item = &mut Known> {
         self.files.iter_mut()
     }
 
     /// Adds a file, or changes what is known of it.
-    pub(super) fn note(&mut self, file: Known) {
+    pub(crate) fn note(&mut self, file: Known) {
         self.files.retain(|it| (&it.path, it.stamp) != (&file.path, file.stamp) && it.is_there());
         self.files.drain(..self.files.len().saturating_sub(MAX_FILES - 1));
         self.files.push(file);
     }
 
     /// Returns what happens to the file with this name when it loses that name.
-    pub(super) fn fate(&self, path: &Path) -> Fate {
+    pub(crate) fn fate(&self, path: &Path) -> Fate {
         let Some(stamp) = Stamp::of(path) else { return Fate::Replace };
         let known = self.files.iter().filter(|it| it.stamp == stamp).map(|it| it.fate).min();
         known.unwrap_or(fate(None, Content::NotLoaded))
     }
 
     /// Writes the stored part, and returns its file. It is written in place, which works on a full disk.
-    pub(super) fn store(&self) -> io::Result<File> {
+    pub(crate) fn store(&self) -> io::Result<File> {
         let covering = self.files.iter().filter_map(|it| match it.covers {
             Some(log) => Some(covering_line(it.stamp, log)),
             None => Some(following_line(it.stamp, it.follows?)),
