@@ -2,7 +2,10 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use slotproof_model::key_slot;
+
 use super::*;
+use crate::memory;
 use crate::resp::OwnedArgs;
 
 fn number(n: usize) -> Value {

@@ -5,6 +5,7 @@
 
 mod long_double;
 mod number;
+mod quoting;
 mod reply;
 mod request;
 
@@ -12,9 +13,9 @@ pub(crate) use long_double::LongDouble;
 pub(crate) use number::{c_number, parse_c_double, shortest_text};
 pub use number::{double_text, score_text};
 pub(crate) use number::{parse_f64, parse_i64, plain_text, rounded_text, to_i64};
+pub(crate) use quoting::{quote, split_quoted};
 pub use reply::{Protocol, Reply};
 pub(crate) use request::keys_ahead;
 pub(crate) use request::write_word;
 pub use request::{Args, Limits, OwnedArgs, Parser, ProtocolError, write_request};
 pub(crate) use request::{EncodedRequest, request_len};
-pub(crate) use request::{quote, split_quoted};

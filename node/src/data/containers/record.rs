@@ -11,207 +11,24 @@
 
 #![allow(unsafe_code)]
 
-use std::alloc::{Layout, alloc, dealloc, handle_alloc_error};
+mod head;
+mod wide;
+
+use std::alloc::Layout;
 use std::any::Any;
 use std::fmt;
 use std::ptr::NonNull;
 
 use super::bytes::Bytes;
 use super::element::{number_width, signed};
-use crate::data::types::value::{Str, StrRef, Typed, Value, ValueRef};
-use crate::data::{Hash, List, Set, Stream, Zset, has_expired, slot_of};
+use crate::data::{Hash, List, Set, Str, StrRef, Stream, Typed, Value, ValueRef, Zset, has_expired};
 use crate::memory::defrag::{self, Defrag};
 use crate::memory::{cells, of_array, prefetch, taken};
+use head::{Form, Head, LONG_KEY, allocate, allocated, free, kind, wide_key_at};
+use wide::{Wide, embeddable, kind_and_words};
 
 /// The expiry of a key that never expires.
 pub(crate) const NEVER: i64 = i64::MAX;
-
-/// The most bytes of a collection that are embedded in its record.
-const EMBEDDED: usize = 128;
-/// Allocators round sizes up to steps of this many bytes, including a word of their own.
-const STEP: usize = 16;
-const WORD: usize = align_of::<Head>();
-
-/// The start of every record.
-#[derive(Clone, Copy)]
-#[repr(C, align(8))]
-struct Head {
-    used: u32,
-    /// In a short record, `key` and `value` are the lengths of the key and of the value, in bytes.
-    /// In a wide record the low bits of `value` are its [`kind`]. The others count the words that the
-    /// record has behind its key, where bytes may be embedded.
-    key: u16,
-    value: u8,
-    form: Form,
-}
-
-/// What follows the head.
-#[derive(Clone, Copy, PartialEq, Eq)]
-#[repr(u8)]
-enum Form {
-    /// The key and the bytes of a string.
-    Bytes,
-    /// The key and the low bytes of a number.
-    Int,
-    /// The expiry, the key and the bytes of a string.
-    BytesUntil,
-    /// The expiry, the key and the low bytes of a number.
-    IntUntil,
-    /// Like `Bytes`, for a [`Str::Grown`].
-    Grown,
-    /// Like `BytesUntil`, for a [`Str::Grown`].
-    GrownUntil,
-    /// A [`Wide`] and the key.
-    Wide,
-    /// The expiry, a [`Wide`] and the key.
-    WideUntil,
-}
-
-impl Form {
-    /// Returns the form for this kind of value, with or without an expiry.
-    fn until(self, expires: bool) -> Self {
-        let both = match self {
-            Self::Bytes | Self::BytesUntil => [Self::Bytes, Self::BytesUntil],
-            Self::Int | Self::IntUntil => [Self::Int, Self::IntUntil],
-            Self::Grown | Self::GrownUntil => [Self::Grown, Self::GrownUntil],
-            Self::Wide | Self::WideUntil => [Self::Wide, Self::WideUntil],
-        };
-        both[usize::from(expires)]
-    }
-}
-
-/// A value that is not a short string, or whose key is very long.
-trait Wide: Any + Defrag {
-    /// Returns the number by which [`Record::body`] finds this type.
-    fn kind(&self) -> u8;
-
-    fn value(&self) -> ValueRef<'_>;
-
-    /// Returns the value, and leaves an empty one.
-    fn take(&mut self) -> Value;
-
-    /// Returns the bytes that may be embedded.
-    fn bytes_mut(&mut self) -> Option<&mut Bytes> {
-        None
-    }
-}
-
-/// The numbers of the types that implement [`Wide`].
-mod kind {
-    pub(super) const BITS: u8 = 3;
-
-    pub(super) const VALUE: u8 = 0;
-    pub(super) const HASH: u8 = 1;
-    pub(super) const LIST: u8 = 2;
-    pub(super) const SET: u8 = 3;
-    pub(super) const ZSET: u8 = 4;
-    pub(super) const STREAM: u8 = 5;
-}
-
-impl Wide for Value {
-    fn kind(&self) -> u8 {
-        kind::VALUE
-    }
-
-    fn value(&self) -> ValueRef<'_> {
-        self.into()
-    }
-
-    fn take(&mut self) -> Value {
-        std::mem::replace(self, Self::Str(Str::Int(0)))
-    }
-}
-
-macro_rules! wide {
-    ($($kind:ident: $name:ident($type:ty) $($buffer:ident)?),*) => {$(
-        impl Wide for $type {
-            fn kind(&self) -> u8 {
-                kind::$kind
-            }
-
-            fn value(&self) -> ValueRef<'_> {
-                ValueRef::$name(self)
-            }
-
-            fn take(&mut self) -> Value {
-                std::mem::take(self).into_value()
-            }
-
-            $(fn bytes_mut(&mut self) -> Option<&mut Bytes> {
-                self.$buffer()
-            })?
-        }
-    )*};
-}
-
-wide!(HASH: Hash(Hash) buffer, LIST: List(List) buffer, SET: Set(Set) buffer, ZSET: Zset(Zset) buffer);
-wide!(STREAM: Stream(Box<Stream>));
-
-/// The head of a wide record has room for the length of a shorter key. The length of any other key
-/// stands before the key.
-const LONG_KEY: usize = u16::MAX as usize;
-
-/// Returns the offset of the key in a wide record whose value ends at offset `end`.
-fn wide_key_at(end: usize, key: usize) -> usize {
-    end + if key < LONG_KEY { 0 } else { size_of::<usize>() }
-}
-
-/// Returns the layout for `size` bytes. It has the whole last step, so that a slightly longer value
-/// still fits later.
-fn layout_for(size: usize) -> Layout {
-    const { assert!(cells::LARGEST.is_multiple_of(STEP) && WORD == cells::STEP) };
-    exact_layout(if size <= cells::LARGEST {
-        size.next_multiple_of(STEP)
-    } else {
-        (size + 7) / STEP * STEP + 8
-    })
-}
-
-fn exact_layout(size: usize) -> Layout {
-    let Ok(layout) = Layout::from_size_align(size, WORD) else {
-        unreachable!("a key is there already, so its length is one of memory");
-    };
-    layout
-}
-
-/// Returns uninitialized memory for the record of a key.
-fn allocate(layout: Layout, key: &[u8]) -> NonNull<u8> {
-    match layout.size() {
-        size @ ..=cells::LARGEST => cells::allocate(size, slot_of(key)),
-        // SAFETY: the size is not zero.
-        _ => NonNull::new(unsafe { alloc(layout) }).unwrap_or_else(|| handle_alloc_error(layout)),
-    }
-}
-
-/// # Safety
-/// [`allocate`] must have returned the memory for this layout, and nothing may use it any more.
-unsafe fn free(memory: NonNull<u8>, layout: Layout) {
-    // SAFETY: the size tells where the memory came from.
-    unsafe {
-        match layout.size() {
-            size @ ..=cells::LARGEST => cells::free(memory, size),
-            _ => dealloc(memory.as_ptr(), layout),
-        }
-    }
-}
-
-/// Returns the memory that [`allocate`] takes, in bytes.
-fn allocated(layout: Layout) -> usize {
-    if layout.size() <= cells::LARGEST { layout.size() } else { taken(layout.size()) }
-}
-
-/// Returns the bytes of a value if they should be embedded.
-fn embeddable(value: &mut dyn Wide) -> Option<&mut Bytes> {
-    value.bytes_mut().filter(|bytes| !matches!(bytes, Bytes::Inline(..)) && bytes.len() <= EMBEDDED)
-}
-
-/// Returns `Head::value` for a wide record whose key ends at `key_end`, with room for embedded bytes.
-fn kind_and_words(value: &mut dyn Wide, key_end: usize) -> u8 {
-    const { assert!(EMBEDDED.div_ceil(WORD) + 1 < 1 << (8 - kind::BITS)) };
-    let len = embeddable(value).map_or(0, |bytes| bytes.len());
-    let words = layout_for(key_end + len).size() / WORD - key_end.div_ceil(WORD);
-    value.kind() | ((words as u8) << kind::BITS)
-}
 
 /// A new value for a key.
 #[derive(Debug)]
@@ -246,41 +63,6 @@ impl Content<'_> {
             Self::Value(_) => return None,
         };
         (bytes.len() <= usize::from(u8::MAX)).then_some((form.until(expires), bytes))
-    }
-}
-
-impl Head {
-    /// Returns the offset of what follows the head and the expiry.
-    fn body_at(self) -> usize {
-        size_of::<Self>() + if self.expires() { size_of::<i64>() } else { 0 }
-    }
-
-    fn expires(self) -> bool {
-        matches!(self.form, Form::BytesUntil | Form::IntUntil | Form::GrownUntil | Form::WideUntil)
-    }
-
-    fn is_wide(self) -> bool {
-        matches!(self.form, Form::Wide | Form::WideUntil)
-    }
-
-    /// Returns the [`kind`] of a wide record.
-    fn kind(self) -> u8 {
-        self.value & ((1 << kind::BITS) - 1)
-    }
-
-    /// Returns the layout of a short record.
-    fn layout(self) -> Layout {
-        let size = self.body_at() + usize::from(self.key) + usize::from(self.value);
-        match self.form {
-            // The length of a number rarely changes.
-            Form::Int | Form::IntUntil if size <= cells::LARGEST => exact_layout(size.next_multiple_of(WORD)),
-            _ => layout_for(size),
-        }
-    }
-
-    /// Returns the layout of a wide record whose key ends at this offset.
-    fn wide_layout(self, key_end: usize) -> Layout {
-        exact_layout((key_end.div_ceil(WORD) + usize::from(self.value >> kind::BITS)) * WORD)
     }
 }
 
@@ -739,6 +521,8 @@ impl Defrag for Record {
 
 #[cfg(test)]
 mod tests {
+    use super::head::STEP;
+    use super::wide::EMBEDDED;
     use super::*;
     use crate::data::End;
 
