@@ -217,11 +217,8 @@ fn large_values_move_in_parts_while_clients_change_them() {
     assert_eq!(digests(&target), before);
 }
 
-#[test]
-fn a_large_stream_keeps_its_groups_at_the_target_its_replica_and_in_its_files() {
-    let (source, mut target) = pair(Node::start(""), Node::start("--appendonly yes"));
-    let mut replica = Node::start("");
-    replica.follow(&target, &source);
+/// Writes a stream of more than 1 MiB, in which deleted entries are pending.
+fn write_large_stream(source: &Node) {
     let mut client = source.client();
     (1..=30).for_each(|n| drop(client.run(&format!("XADD {{a}}x {n} f {}", "v".repeat(50_000)))));
     for request in [
@@ -234,6 +231,14 @@ fn a_large_stream_keeps_its_groups_at_the_target_its_replica_and_in_its_files() 
     ] {
         assert!(!client.run(request).starts_with('-'), "{request}");
     }
+}
+
+#[test]
+fn a_large_stream_keeps_its_groups_at_the_target_its_replica_and_in_its_files() {
+    let (source, mut target) = pair(Node::start(""), Node::start("--appendonly yes"));
+    let mut replica = Node::start("");
+    replica.follow(&target, &source);
+    write_large_stream(&source);
     let groups = |node: &Node| {
         let mut client = node.client();
         client.run("READONLY");
@@ -249,4 +254,18 @@ fn a_large_stream_keeps_its_groups_at_the_target_its_replica_and_in_its_files() 
     target.restart();
     target.has_settled();
     assert_eq!(groups(&target), before);
+}
+
+/// The requests of an idempotent producer for a small stream and for a large one.
+const MESSAGES: [&str; 2] = ["XADD {a}small IDMP p 1 * f v", "XADD {a}x IDMP p 1 * f v"];
+
+#[test]
+fn idempotent_producers_move_with_their_streams() {
+    let (source, target) = pair(Node::start("--stream-idmp-duration 86400"), Node::start(""));
+    write_large_stream(&source);
+    let ids = MESSAGES.map(|request| source.run(request));
+    assert!(ids.iter().all(|id| id.ends_with("-0\"")), "{ids:?}");
+    source.migrate(&target);
+    source.succeeds("handover");
+    assert_eq!(MESSAGES.map(|request| target.run(request)), ids);
 }

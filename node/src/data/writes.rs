@@ -53,6 +53,10 @@ impl Keyspace {
         self.preserve_value(slot, found);
         let next = match &content {
             Content::Value(Value::Hash(hash)) => hash.next_expiry(),
+            Content::Value(Value::Stream(stream)) if stream.producers.is_some() => {
+                self.note_producers(key);
+                None
+            }
             _ => None,
         };
         self.schedule.set(slot, key, next);
