@@ -33,7 +33,7 @@ mod run;
 mod seeded;
 pub mod shard;
 mod shutdown;
-mod storage;
+pub mod storage;
 pub mod trace;
 
 /// Runs a node until it ends. `args` are the command-line arguments without the program's name.

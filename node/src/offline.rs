@@ -18,8 +18,8 @@ use crate::config::{Config, key};
 use crate::data::Overdue;
 use crate::engine::{Engine, Offline, Server, Shared};
 use crate::observe::{Level, Log};
-use crate::persistence::{DumpStep, FileReader, LoadRules};
-use crate::storage::{load_aof_parts, load_found_journals, load_rdb};
+use crate::persistence::{DumpStep, FileReader};
+use crate::storage::{LoadRules, load_aof_parts, load_found_journals, load_rdb};
 
 /// Each database slows every repeated write down a little.
 const DATABASES: &[u8] = b"64";

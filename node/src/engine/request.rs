@@ -7,6 +7,7 @@ use crate::resp::Args;
 use crate::shard::Replication;
 
 /// Returns which node serves the request.
+#[inline]
 pub(super) fn route(
     routes: &RouteTable,
     data: &Data,

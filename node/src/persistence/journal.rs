@@ -37,7 +37,7 @@ pub(crate) struct Journals {
     /// What a snapshot covers if it begins now. Only a cluster node says that.
     pub(crate) covered: Option<journal::Covered>,
     /// What the last loaded snapshot covers, if it says that. Absent if none was loaded.
-    pub(super) loaded: Option<Option<journal::Covered>>,
+    pub(crate) loaded: Option<Option<journal::Covered>>,
     pub(crate) files: BTreeMap<JobName, PathBuf>,
     /// Those that are being written.
     pub(crate) open: BTreeMap<JobName, Journal>,

@@ -59,13 +59,13 @@ impl Rests {
 
 /// Lets the thread that creates it give way to others while it works on a dump.
 #[derive(Debug)]
-pub(super) struct Yielding {
+pub(crate) struct Yielding {
     _slices: ShortSlices,
     yielded: Instant,
 }
 
 impl Yielding {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self { _slices: ShortSlices::new(), yielded: Instant::now() }
     }
 
@@ -76,7 +76,7 @@ impl Yielding {
     }
 
     /// Lets a thread run that waits for this core, if that is due.
-    pub(super) fn give_way(&mut self) {
+    pub(crate) fn give_way(&mut self) {
         // A yield gives up at most one slice. So this thread keeps most of its share of a busy core.
         const BETWEEN: Duration = Duration::from_nanos(2 * SHORT_NS);
         if self.yielded.elapsed() >= BETWEEN {

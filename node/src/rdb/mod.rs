@@ -8,7 +8,9 @@
 mod block;
 mod crc64;
 mod cursor;
+mod extent;
 mod file;
+mod item;
 mod load;
 mod lzf;
 mod read;
@@ -26,7 +28,8 @@ use support::is_readable;
 pub(crate) use block::{FULL_BLOCK, add_to_block, block_of_entries, entries_of_block, read_block};
 pub use crc64::crc64;
 pub use file::RdbFile;
-pub use load::{BadFile, Item, RdbReader};
+pub use item::{BadFile, Item};
+pub use load::RdbReader;
 pub(crate) use seal::{Piece, Sealer};
 pub(crate) use support::Dialect;
 

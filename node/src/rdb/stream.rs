@@ -6,8 +6,8 @@
 //! Two parts of the later formats are skipped: when a consumer last got an entry, and the counts of
 //! idempotent messages. Released entries go to the consumer with the empty name.
 
+use super::extent::Part;
 use super::kind;
-use super::load::Part;
 use super::read::{ELEMENT, Reader};
 use crate::data::{Producers, Stream, StreamBuilder, StreamId, StreamPart, Window};
 

@@ -17,10 +17,10 @@ use crate::config::key;
 use crate::disk;
 use crate::engine::{Close, Control, Place, Server, Shared, with_server};
 use crate::observe::random_hex;
-use crate::persistence::rdb_load::delay;
 use crate::persistence::{Dump, DumpStep, FileReader, FileWriter, RawStep, Replacement, Sealing};
 use crate::rdb::RdbFile;
 use crate::shard::{Backlog, DumpContents, SharedDump, Stage};
+use crate::storage::delay;
 
 /// How many bytes of a dump are made before the slowest replica has taken the earlier ones.
 const AHEAD: u64 = 128 * 1024;

@@ -30,9 +30,9 @@ use crate::data::{Keyspace, Overdue};
 use crate::disk;
 use crate::engine::{Control, Libraries, Server, Shared, with_server};
 use crate::observe::{Log, unix_micros};
-use crate::persistence::{FileReader, FileWriter, LoadRules, LoadStep, RdbLoad, Replacement};
+use crate::persistence::{FileReader, FileWriter, Replacement};
 use crate::shard::{Link, Loads};
-use crate::storage::run_save;
+use crate::storage::{LoadRules, LoadStep, RdbLoad, run_save};
 use crate::trace::ShardEvent;
 
 /// This much may wait to be written to the disk, in bytes.

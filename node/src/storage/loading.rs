@@ -11,10 +11,11 @@ use slotproof_model::Progress;
 use slotproof_model::shard::newest::Kind;
 
 use super::appending::load_aof;
+use super::{LoadRules, LoadStep, RdbLoad};
 use crate::config::key;
 use crate::engine::{Control, Server, Shared};
 use crate::observe::unix_micros;
-use crate::persistence::{FileReader, LoadRules, LoadStep, Loading, RdbLoad};
+use crate::persistence::{FileReader, Loading};
 
 impl Control {
     /// Notes that loading begins. Until it ends, only commands that may run while data is loaded

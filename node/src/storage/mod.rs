@@ -11,6 +11,7 @@ mod journal;
 mod keeping;
 mod leftovers;
 mod loading;
+mod rdb_load;
 mod reload;
 mod saving;
 
@@ -18,5 +19,7 @@ pub(crate) use appending::{RewriteOutcome, convert_files, load_aof_parts, write_
 pub(crate) use barrier::{Barrier, DataFiles};
 pub(crate) use journal::{load_found_journals, load_journals};
 pub(crate) use loading::{load_at_start, load_rdb};
+pub(crate) use rdb_load::delay;
+pub use rdb_load::{LoadRules, LoadStep, RdbLoad};
 pub(crate) use reload::ReloadRules;
 pub(crate) use saving::run_save;

@@ -4,11 +4,12 @@
 
 use std::path::Path;
 
+use super::LoadRules;
 use super::loading::load_rdb;
 use super::saving::run_save;
 use crate::config::key;
 use crate::engine::{Server, Shared};
-use crate::persistence::{FileReader, LoadRules};
+use crate::persistence::FileReader;
 
 /// The options of DEBUG RELOAD.
 #[derive(Clone, Copy, Debug)]

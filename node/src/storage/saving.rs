@@ -18,11 +18,11 @@ use slotproof_model::migration::JobName;
 use slotproof_model::shard::keeping::Fate;
 use tokio::sync::Notify;
 
+use super::delay;
 use crate::config::key;
 use crate::disk;
 use crate::engine::{Control, Pause, Server, Shared};
 use crate::observe::unix_micros;
-use crate::persistence::rdb_load::delay;
 use crate::persistence::saving::{RETRY_SECONDS, Running, save_points};
 use crate::persistence::{FileWriter, RawStep, Replacement, WriteError};
 

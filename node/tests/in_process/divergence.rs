@@ -8,8 +8,9 @@ use std::sync::Arc;
 
 use slotproof_node::data::{Keyspace, Overdue, Value, ValueRef};
 use slotproof_node::engine::Place;
-use slotproof_node::persistence::{Dump, DumpStep, LoadRules, LoadStep, RdbLoad};
+use slotproof_node::persistence::{Dump, DumpStep};
 use slotproof_node::rdb::{crc64, dump, dump_libraries, verify};
+use slotproof_node::storage::{LoadRules, LoadStep, RdbLoad};
 
 use super::propagation::{members, parsed};
 use super::{Node, request};

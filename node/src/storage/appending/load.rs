@@ -22,7 +22,8 @@ use crate::persistence::aof::{AofReader, Damage, Directory, Manifest, Part, hole
 use crate::persistence::appending::State;
 use crate::persistence::appending::groups::Target;
 use crate::persistence::keeping::names::keep_end;
-use crate::persistence::{DumpStep, FileReader, LoadRules, StreamPosition};
+use crate::persistence::{DumpStep, FileReader, StreamPosition};
+use crate::storage::LoadRules;
 use crate::storage::loading::load_rdb;
 
 /// How long requests are repeated before other clients are served.

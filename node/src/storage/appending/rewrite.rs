@@ -19,8 +19,8 @@ use crate::persistence::aof::{AppendedFile, Directory, Manifest};
 use crate::persistence::appending::State;
 use crate::persistence::appending::groups::Target;
 use crate::persistence::appending::rewrite::Rewrite;
-use crate::persistence::rdb_load::delay;
 use crate::persistence::{FileWriter, RawStep, Replacement};
+use crate::storage::delay;
 
 /// The dump waits while this number of its bytes is not written yet.
 const MOST_UNWRITTEN: usize = 1024 * 1024;

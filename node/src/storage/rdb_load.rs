@@ -10,23 +10,14 @@ use slotproof_model::migration::Notice;
 use slotproof_model::shard::journal::Covered;
 use slotproof_model::shard::{Event, FilePlace, Origin, Start};
 
-use super::scheduling::Yielding;
 use crate::config::key;
 use crate::data::containers::record::Content;
 use crate::data::{HashedKey, NewKey, Overdue, has_expired};
 use crate::engine::{Server, parse_notice};
 use crate::observe::{Level, unix_micros};
-use crate::persistence::version;
+use crate::persistence::scheduling::Yielding;
+use crate::persistence::{Loaded, StreamPosition, version};
 use crate::rdb::{BadFile, IMPORT_FIELD, Item, RdbReader, SLOTS_FIELD};
-
-/// What was loaded so far.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Loaded {
-    /// Keys that are in the databases now.
-    pub keys: u64,
-    /// Keys that were left out because they had expired.
-    pub expired: u64,
-}
 
 /// How a file is loaded.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -40,17 +31,6 @@ pub struct LoadRules {
     pub resumes_stream: bool,
     /// The file is read and checked, and nothing is put into the databases.
     pub only_checks: bool,
-}
-
-/// The position in a replication stream to which the data of a file belongs.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct StreamPosition {
-    /// The replication id (`repl-id`).
-    pub id: String,
-    /// The offset (`repl-offset`).
-    pub offset: i64,
-    /// The database that is selected in the stream (`repl-stream-db`).
-    pub db: usize,
 }
 
 /// The result of one slice of loading.
