@@ -1,13 +1,13 @@
 //! A Redis Cluster node, built around the protocol in `slotproof-model`.
 //!
-//! Requests arrive through [`clients`], and [`resp`] parses them. The [`engine`] runs the
-//! [`commands`] on the [`data`], one at a time. The cluster is connected to it through
-//! [`engine::ClusterHook`].
+//! Requests arrive through `clients`, and [`resp`] parses them. The [`engine`] runs the
+//! [`commands`] on the [`data`], one at a time. It holds the state in [`persistence`] and [`shard`], and
+//! [`storage`] and [`replication`] drive it. The cluster is connected to it through [`engine::ClusterHook`].
 #![deny(unsafe_code)]
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests prepare and damage files"))]
 
 mod acl;
-pub mod clients;
+mod clients;
 mod cluster;
 pub mod commands;
 pub mod config;
@@ -15,7 +15,7 @@ mod cron;
 pub mod data;
 mod disk;
 pub mod engine;
-pub mod io_threads;
+mod io_threads;
 mod lua;
 pub mod memory;
 pub mod net;

@@ -59,9 +59,9 @@ const ALL: u16 = 0x3ff;
 pub(crate) struct Notices {
     kinds: u16,
     /// Events are published on the channel of the key (`K`).
-    pub by_key: bool,
+    pub(crate) by_key: bool,
     /// Events are published on the channel of the event (`E`).
-    pub by_event: bool,
+    pub(crate) by_event: bool,
 }
 
 impl Notices {

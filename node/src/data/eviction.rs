@@ -21,9 +21,9 @@ pub(crate) enum Pick {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Draw {
     /// The rule that chooses among the drawn keys.
-    pub pick: Pick,
+    pub(crate) pick: Pick,
     /// Whether only keys with an expiry are drawn.
-    pub volatile: bool,
+    pub(crate) volatile: bool,
     /// The number of keys to draw.
     pub samples: usize,
 }

@@ -26,9 +26,9 @@ const LARGE: usize = 64;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Lazy {
     /// Expired values (`lazyfree-lazy-expire`).
-    pub expired: bool,
+    pub(crate) expired: bool,
     /// Values that a command overwrites or deletes as a side effect (`lazyfree-lazy-server-del`).
-    pub replaced: bool,
+    pub(crate) replaced: bool,
 }
 
 #[derive(Debug)]

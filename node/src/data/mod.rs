@@ -130,11 +130,11 @@ pub struct Keyspace {
     /// How the last use of a key, or the number of its uses, is recorded.
     usage: Usage,
     /// Whether the use of keys is ignored, because a client has called CLIENT NO-TOUCH.
-    pub ignores_use: bool,
+    pub(crate) ignores_use: bool,
     /// What happens to expired keys.
     overdue: Overdue,
     /// Whether expired keys are deleted even if no command accesses them.
-    pub expires_actively: bool,
+    pub(crate) expires_actively: bool,
     /// Keys that clients watch.
     watched: Watched,
     /// Keys that clients wait for.

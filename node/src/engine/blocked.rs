@@ -360,7 +360,7 @@ impl Server<'_> {
 
     /// Redirects clients that wait for keys which this node does not serve any more (cluster.c
     /// `clusterRedirectBlockedClientIfNeeded`).
-    pub(crate) fn redirect_waiting(&mut self) {
+    pub(super) fn redirect_waiting(&mut self) {
         let Some(routes) = self.control.routes.clone() else { return };
         for client in self.control.queues.places() {
             let session = &self.control.clients[client];

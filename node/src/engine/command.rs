@@ -11,7 +11,7 @@ use crate::lua::Flags;
 use crate::resp::{Args, parse_i64};
 
 /// Runs a command whose arity is right, and writes exactly one reply.
-pub type Handler = fn(&mut Call<'_>);
+pub(crate) type Handler = fn(&mut Call<'_>);
 
 /// The entry of a command in the table of its family. Lists are words with spaces between them.
 #[derive(Debug)]
@@ -25,18 +25,18 @@ pub struct Spec {
     /// The positions of the first and the last key (negative: counted from the end), and the step.
     pub keys: (i32, i32, i32),
     /// ACL categories without their `@`.
-    pub acl: &'static str,
+    pub(crate) acl: &'static str,
     /// Hints for clients.
-    pub tips: &'static str,
+    pub(crate) tips: &'static str,
     /// The key flags, which say what the command does with its keys. Empty if it has no keys.
-    pub key_flags: &'static str,
+    pub(crate) key_flags: &'static str,
     /// The position from which on the keys have other flags, and these flags. 0 if there is none.
-    pub second: (i32, &'static str),
+    pub(crate) second: (i32, &'static str),
     /// The position of an argument that gives the number of keys after it, and the flags of these
     /// keys. 0 if there is none.
     pub counted: (i32, &'static str),
     /// The flags of keys that may stand at any position.
-    pub elsewhere: &'static [&'static str],
+    pub(crate) elsewhere: &'static [&'static str],
     /// The group in the documentation.
     pub group: &'static str,
     /// The first version of Redis that had it.
@@ -46,7 +46,7 @@ pub struct Spec {
     /// Its subcommands.
     pub subs: &'static [Spec],
     /// The function that runs it.
-    pub run: Handler,
+    pub(crate) run: Handler,
 }
 
 impl Spec {
@@ -346,18 +346,18 @@ impl Command {
 
     /// Whether it is SETSLOT, MIGRATE or GETKEYSINSLOT, with which a script moves a slot.
     #[inline]
-    pub(crate) fn moves_slot(&self) -> bool {
+    pub(super) fn moves_slot(&self) -> bool {
         self.flags & (Flag::IsSetSlot as u32 | Flag::IsMigrate as u32 | LISTS_SLOT | CHANGES_ROLE) != 0
     }
 
     /// Whether it may give the node another role in the cluster, and so other slots.
-    pub(crate) fn changes_role(&self) -> bool {
+    pub(super) fn changes_role(&self) -> bool {
         self.flags & CHANGES_ROLE != 0
     }
 
     /// Whether its reply may show data, or acknowledge a change of it.
     #[inline]
-    pub(crate) fn uses_data(&self) -> bool {
+    pub(super) fn uses_data(&self) -> bool {
         self.flags & USES_DATA != 0
     }
 
@@ -368,7 +368,7 @@ impl Command {
     }
 
     /// Whether it shows keys or their values to an application. An operator's commands and counts do not.
-    pub(crate) fn reads_keys(&self) -> bool {
+    pub(super) fn reads_keys(&self) -> bool {
         let lists = matches!(self.full_name, "keys" | "scan" | "randomkey");
         self.uses_data()
             && !self.has(Flag::IsShardPubSub)
@@ -376,7 +376,7 @@ impl Command {
     }
 
     /// Whether it deletes the keys of all slots.
-    pub(crate) fn is_flush(&self) -> bool {
+    pub(super) fn is_flush(&self) -> bool {
         matches!(self.full_name, "flushall" | "flushdb")
     }
 

@@ -42,7 +42,7 @@ pub(crate) fn usage(policy: &[u8], log_factor: i64, decay_minutes: i64) -> Usage
 
 /// Returns the longest time for which keys are evicted before a command runs (evict.c
 /// `evictionTimeLimitUs`).
-pub(crate) fn time_limit(tenacity: i64) -> Duration {
+pub(super) fn time_limit(tenacity: i64) -> Duration {
     match u32::try_from(tenacity).unwrap_or(0) {
         // The time grows linearly up to the default of 10, and then by 15 % with each step.
         tenacity @ ..=10 => Duration::from_micros(50 * u64::from(tenacity)),
@@ -70,7 +70,7 @@ impl Server<'_> {
     }
 
     /// Evicts keys for as long as one command may wait. Returns whether there are more to evict.
-    pub(crate) fn is_short_of_room(&mut self) -> bool {
+    pub(super) fn is_short_of_room(&mut self) -> bool {
         self.control.limits.max_memory != usize::MAX && self.evict_some() == Room::Later
     }
 

@@ -66,7 +66,7 @@ struct Imports {
 
 impl Control {
     /// Whether a MIGRATE need not wait for the answers to imported keys.
-    pub(crate) fn imports_are_confirmed(&self) -> bool {
+    pub(super) fn imports_are_confirmed(&self) -> bool {
         confirmation::may_migrate(
             self.held_answers.held.iter().filter(|answer| answer.imports.is_some()).count(),
         )
@@ -164,7 +164,7 @@ impl Server<'_> {
     }
 
     /// Writes the error `ask`, which then waits for a replica.
-    pub(crate) fn answer_ask(&mut self, client: Place, reply: &mut Reply, ask: &str) {
+    pub(super) fn answer_ask(&mut self, client: Place, reply: &mut Reply, ask: &str) {
         let phase = if self.control.scripts.run.is_some() { Phase::CannotWait } else { Phase::Due };
         match self.verdict(Subject::Ask, phase, UNSENT) {
             Verdict::Send => return reply.error(ask),
@@ -182,7 +182,7 @@ impl Server<'_> {
     /// Holds back a client's output from byte `from` of its unsent output on, if its requests have
     /// imported keys or were answered with ASK, and no replica has the last writes yet. All writes
     /// have been handed over.
-    pub(crate) fn hold_answer(&mut self, client: Place, from: usize) {
+    pub(super) fn hold_answer(&mut self, client: Place, from: usize) {
         let session = &mut self.control.clients[client];
         let is_import = std::mem::take(&mut session.has_imported);
         if !std::mem::take(&mut session.is_sent_on) && !is_import {
@@ -294,7 +294,7 @@ impl Server<'_> {
     }
 
     /// Forgets a client that may wait for a replica, because it has gone.
-    pub(crate) fn forget_answer(&mut self, client: Place) {
+    pub(super) fn forget_answer(&mut self, client: Place) {
         let session = &mut self.control.clients[client];
         for answer in &mut self.control.held_answers.held {
             if answer.client.take_if(|(place, _)| *place == client).is_some() {

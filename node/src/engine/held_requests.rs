@@ -50,7 +50,7 @@ type Step = Result<Option<Reason>, &'static str>;
 impl Control {
     /// Whether a request waits for a replica.
     #[inline]
-    pub(crate) fn holds_requests(&self) -> bool {
+    pub(super) fn holds_requests(&self) -> bool {
         !self.held_requests.held.is_empty()
     }
 
@@ -63,7 +63,7 @@ impl Control {
 
 impl Server<'_> {
     /// Lets a SETSLOT wait that gives slots to this server or opens some, until a replica knows of that.
-    pub(crate) fn set_slot_step(&mut self, client: Place, args: Args<'_>) -> Step {
+    pub(super) fn set_slot_step(&mut self, client: Place, args: Args<'_>) -> Step {
         let (earlier, stamp) = (self.take_request(client), self.control.report_stamp());
         let subject = self.control.cluster.as_ref().and_then(|cluster| cluster.subject_of(args));
         // A queued SETSLOT can't wait. It fails when it runs, if it would have to.
@@ -88,12 +88,12 @@ impl Server<'_> {
     }
 
     /// Lets a MIGRATE of keys of a slot, or its EXEC, wait until a replica has their last writes.
-    pub(crate) fn migrate_step(&mut self, client: Place, slot: Slot) -> Step {
+    pub(super) fn migrate_step(&mut self, client: Place, slot: Slot) -> Step {
         self.departure_step(client, slot, Kind::Migrate(slot, self.end_of_wait(Subject::SetSlot, 0)))
     }
 
     /// Lets a GETKEYSINSLOT that finds no key wait until a replica has none either.
-    pub(crate) fn empty_list_step(&mut self, client: Place, slot: Slot) -> Step {
+    pub(super) fn empty_list_step(&mut self, client: Place, slot: Slot) -> Step {
         match self.doubt_about_empty_list(slot) {
             Some(text) => Err(text),
             None => self.departure_step(client, slot, Kind::EmptyList),
@@ -188,19 +188,19 @@ impl Server<'_> {
     }
 
     /// Forgets that a client has waited, because it has gone, or its request has ended in another way.
-    pub(crate) fn forget_request(&mut self, client: Place) {
+    pub(super) fn forget_request(&mut self, client: Place) {
         let request = self.take_request(client);
         self.control.replication.joined |= request.is_some_and(|it| matches!(it.kind, Kind::SetSlot(_)));
     }
 
     /// Lets the request of a client fail at this time at the latest. Returns false if it has none that is held.
-    pub(crate) fn shorten_held_request(&mut self, client: Place, until_ms: i64) -> bool {
+    pub(super) fn shorten_held_request(&mut self, client: Place, until_ms: i64) -> bool {
         let held = self.control.held_requests.held.iter_mut().find(|it| it.client == client);
         held.map(|request| request.until_ms = request.until_ms.min(until_ms)).is_some()
     }
 
     /// Returns until when a write waits, if a MIGRATE is held whose slot it `may_use`.
-    pub(crate) fn end_of_held_migrate(&self, may_use: impl Fn(Slot) -> bool) -> Option<i64> {
+    pub(super) fn end_of_held_migrate(&self, may_use: impl Fn(Slot) -> bool) -> Option<i64> {
         self.control.held_requests.held.iter().find_map(|it| match it.kind {
             Kind::Migrate(slot, until_ms) if self.data.now_ms < until_ms && may_use(slot) => Some(until_ms),
             _ => None,

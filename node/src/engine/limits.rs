@@ -41,7 +41,7 @@ impl OutputLimit {
 
 /// Parses `maxmemory-clients` and returns how many bytes all clients may take together. The value
 /// is a number of bytes, or a share of `maxmemory` (networking.c `getClientEvictionLimit`).
-pub(crate) fn clients_limit(value: &[u8], max_memory: usize) -> usize {
+pub(super) fn clients_limit(value: &[u8], max_memory: usize) -> usize {
     /// With less than this no client could use the server.
     const LEAST: usize = 128 * 1024;
     let number = |digits| parse_i64(digits).and_then(|n| usize::try_from(n).ok()).unwrap_or(0);

@@ -64,7 +64,7 @@ impl Server<'_> {
     }
 
     /// Notes that the next bytes of this master's stream contain a write.
-    pub(crate) fn note_write(&mut self) {
+    pub(super) fn note_write(&mut self) {
         // A server without a stream saves the time of a step.
         if self.control.replication.backlog.is_some() {
             self.lineage_step(Event::Writes);
@@ -72,7 +72,7 @@ impl Server<'_> {
     }
 
     /// Notes the place of the writes that clients have made since the last call. The stream must have them.
-    pub(crate) fn note_own_writes(&mut self) {
+    pub(super) fn note_own_writes(&mut self) {
         let (stream, changes, lineage) =
             (self.stream(), self.data.changes(), &mut self.control.replication.lineage);
         if std::mem::replace(&mut lineage.changes, changes) != changes {

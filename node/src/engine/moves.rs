@@ -33,7 +33,7 @@ pub(crate) struct Moves {
     /// The open imports, as a file names them. Until the node joins, these come from its files.
     pub(crate) imports: Vec<Notice>,
     /// Whether a job pauses all writes.
-    pub(super) pauses_writes: bool,
+    pauses_writes: bool,
     /// Whether this node is the target of a hand-over that it may still give up.
     pub(crate) may_drop_import: bool,
     /// Whether the keys of such an import may still take memory. No key is evicted meanwhile.
@@ -202,12 +202,12 @@ pub(crate) fn probe_number(request: Args<'_>) -> Option<u64> {
 
 impl Server<'_> {
     /// Whether writes wait, because of CLIENT PAUSE, a failover or a job.
-    pub(crate) fn writes_wait(&mut self) -> bool {
+    pub(super) fn writes_wait(&mut self) -> bool {
         self.paused().is_some() || self.control.moves.pauses_writes
     }
 
     /// Whether a job pauses all writes.
-    pub(crate) fn is_paused_for_job(&self) -> bool {
+    pub(super) fn is_paused_for_job(&self) -> bool {
         self.control.moves.pauses_writes
     }
 

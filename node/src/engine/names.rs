@@ -9,7 +9,7 @@ use crate::acl::{Catalog, Entry};
 use crate::resp::Args;
 
 /// Commands by their names in lower case.
-pub type Table = HashMap<&'static [u8], Command, RandomState>;
+pub(crate) type Table = HashMap<&'static [u8], Command, RandomState>;
 
 /// No command of the table has a longer name.
 const MAX_NAME: usize = 32;

@@ -59,9 +59,9 @@ pub struct Outbox {
     /// How many bytes have been sent.
     left: u64,
     /// Since when the output has been above the soft limit, as Unix time in milliseconds.
-    pub soft_limit_since: Option<i64>,
+    pub(super) soft_limit_since: Option<i64>,
     /// Notified when there is something to do for the client's connection.
-    pub wake: Arc<Notify>,
+    pub(crate) wake: Arc<Notify>,
 }
 
 /// A reply that relies on a replica: its positions in the output, and the error that may replace it.
@@ -204,25 +204,25 @@ impl Outbox {
 
     /// Notes that these unsent bytes are a reply that relies on a replica. It belongs to the next
     /// wait, and `error` replaces it if that fails.
-    pub(crate) fn note_promise(&mut self, bytes: Range<usize>, error: &'static str) {
+    pub(super) fn note_promise(&mut self, bytes: Range<usize>, error: &'static str) {
         self.promises.push((self.left + bytes.start as u64..self.left + bytes.end as u64, error));
     }
 
     /// Holds back all output after the first `from` unsent bytes. Returns the number of this wait, for
     /// [`Outbox::end_replica_wait`] or [`Outbox::fail_replica_wait`].
-    pub(crate) fn await_replica(&mut self, from: usize) -> u64 {
+    pub(super) fn await_replica(&mut self, from: usize) -> u64 {
         self.verdicts += 1;
         self.hold(from, Requirement { verdict: Some(self.verdicts), ..Requirement::default() });
         self.verdicts
     }
 
     /// Ends a wait for a replica.
-    pub(crate) fn end_replica_wait(&mut self, number: u64) {
+    pub(super) fn end_replica_wait(&mut self, number: u64) {
         self.take_replica_wait(number);
     }
 
     /// Ends a wait for a replica, and replaces its promises by their errors. The stream must not be lent.
-    pub(crate) fn fail_replica_wait(&mut self, number: u64) {
+    pub(super) fn fail_replica_wait(&mut self, number: u64) {
         // Such a connection is closed anyway, and the old positions mean nothing.
         if self.stream.is_cut() {
             return self.wake.notify_one();

@@ -7,7 +7,7 @@ use crate::data::Overdue;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Pause {
     /// When it ends, as Unix time in milliseconds.
-    pub until_ms: i64,
+    pub(crate) until_ms: i64,
     /// Whether all commands wait, and not only those that write.
     pub all: bool,
 }

@@ -83,7 +83,7 @@ impl Server<'_> {
     }
 
     /// Wakes the clients whose requests are postponed for a reason that has ended.
-    pub(crate) fn wake_postponed_for(&self, has_ended: impl Fn(Reason) -> bool) {
+    pub(super) fn wake_postponed_for(&self, has_ended: impl Fn(Reason) -> bool) {
         for session in self.control.postponed.iter().filter_map(|&client| self.control.clients.get(client)) {
             if session.postponed().is_some_and(&has_ended) {
                 session.outbox.wake.notify_one();

@@ -180,7 +180,7 @@ impl Propagation {
     }
 
     /// Returns whether there are requests that have not been taken yet.
-    pub(crate) fn has_writes(&self) -> bool {
+    pub(super) fn has_writes(&self) -> bool {
         !self.writes.is_empty()
     }
 

@@ -33,7 +33,7 @@ pub(crate) enum Topic {
 
 impl Topic {
     /// The word that confirms a subscription.
-    pub(crate) fn subscribed(self) -> &'static str {
+    fn subscribed(self) -> &'static str {
         match self {
             Self::Channel => "subscribe",
             Self::Pattern => "psubscribe",
@@ -42,7 +42,7 @@ impl Topic {
     }
 
     /// The word that confirms the end of a subscription.
-    pub(crate) fn unsubscribed(self) -> &'static str {
+    fn unsubscribed(self) -> &'static str {
         match self {
             Self::Channel => "unsubscribe",
             Self::Pattern => "punsubscribe",

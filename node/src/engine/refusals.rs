@@ -21,7 +21,7 @@ pub(super) const MISCONF: &str = "-MISCONF Redis is configured to save RDB snaps
                                   check the Redis logs for details about the RDB error.";
 
 /// The error of commands that need the connection with the master.
-pub(crate) const MASTERDOWN: &str =
+pub(super) const MASTERDOWN: &str =
     "-MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.";
 
 /// The text of [`Service::NotReady`].
@@ -34,7 +34,7 @@ impl Control {
     /// The error for a command that may not run because the append-only file cannot be written
     /// (server.c `writeCommandsDeniedByDiskError`).
     #[inline]
-    pub(crate) fn refused_by_aof(&self, client: Place, command: &Command) -> Option<String> {
+    pub(super) fn refused_by_aof(&self, client: Place, command: &Command) -> Option<String> {
         let has_no_file = self.aof.facts().refuses_writes(self.link().is_none(), self.aof.gathers());
         let why = self.aof.failure().or(has_no_file.then_some("it is not rewritten since the last dump"))?;
         let queued = || self.clients[client].multi.as_ref().is_some_and(|multi| multi.writes);
@@ -44,12 +44,12 @@ impl Control {
     }
 
     /// Whether writes are refused because the data cannot be saved.
-    pub(crate) fn fails_to_save(&self) -> bool {
+    pub(super) fn fails_to_save(&self) -> bool {
         self.saves.failed && self.limits.stops_writes
     }
 
     /// Returns the error for a command that may not run while data is loaded, or `None` for an exception.
-    pub(crate) fn error_while_loading(&self, command: &Command, args: Args<'_>) -> Option<Cow<'static, str>> {
+    pub(super) fn error_while_loading(&self, command: &Command, args: Args<'_>) -> Option<Cow<'static, str>> {
         let request = match command.full_name {
             "ping" => Request::Ping,
             "dbsize" => Request::DbSize,
@@ -75,14 +75,14 @@ impl Control {
 
     /// Whether [`Server::replication_refusal`] may refuse commands of a client.
     #[inline]
-    pub(crate) fn is_restricted(&self, client: Place) -> bool {
+    pub(super) fn is_restricted(&self, client: Place) -> bool {
         self.replication.master.is_some()
             || self.limits.min_replicas > 0
             || self.clients[client].replica.is_some()
     }
 
     /// Whether this server has lost its master, and does not serve old data.
-    pub(crate) fn is_stale(&self) -> bool {
+    pub(super) fn is_stale(&self) -> bool {
         self.replication.master.as_ref().is_some_and(|master| master.link != Link::Connected)
             && !self.config.yes(key::REPLICA_SERVE_STALE_DATA)
     }
@@ -90,7 +90,7 @@ impl Control {
 
 impl Server<'_> {
     /// Returns the error if replication does not allow a client's command now.
-    pub(crate) fn replication_refusal(&self, client: Place, command: &Command) -> Option<&'static str> {
+    pub(super) fn replication_refusal(&self, client: Place, command: &Command) -> Option<&'static str> {
         let control = &*self.control;
         let session = &control.clients[client];
         let queue = session.multi.as_ref().filter(|_| command.has(Flag::IsExec));

@@ -41,7 +41,7 @@ impl Control {
 
     /// Whether a replica reads the stream, but so slowly that an import should wait for it. Otherwise
     /// its buffer would overflow.
-    pub(crate) fn replica_falls_behind(&self, now_ms: i64) -> bool {
+    pub(super) fn replica_falls_behind(&self, now_ms: i64) -> bool {
         const MOST_BYTES: usize = 4 << 20;
         const STALLED_MS: i64 = 1000;
         self.replicas().any(|(_, replica)| {
@@ -62,7 +62,7 @@ impl Control {
         self.least_replicas().good(replicas.map(|(_, it)| (it.progress(), silence(it))))
     }
 
-    pub(crate) fn least_replicas(&self) -> LeastReplicas {
+    pub(super) fn least_replicas(&self) -> LeastReplicas {
         let (count, max_lag_s) = (self.limits.min_replicas, self.config.int(key::MIN_REPLICAS_MAX_LAG));
         LeastReplicas { count, max_lag_s }
     }
@@ -70,7 +70,7 @@ impl Control {
 
 impl Server<'_> {
     /// Forgets a client that was a replica.
-    pub(crate) fn forget_replica(&mut self, client: Place) {
+    pub(super) fn forget_replica(&mut self, client: Place) {
         self.forget_answer(client);
         let session = &mut self.control.clients[client];
         let Some(replica) = session.replica.take() else { return };

@@ -20,7 +20,7 @@ impl Control {
     }
 
     /// Whether this server repeats the stream of a master now.
-    pub(crate) fn reads_stream(&self) -> bool {
+    pub(super) fn reads_stream(&self) -> bool {
         self.link() == Some(Link::Connected)
     }
 
@@ -84,7 +84,7 @@ impl Control {
 impl Server<'_> {
     /// Notes keys with an expiry that a client has written to this replica. This server has to
     /// delete them itself when they expire.
-    pub(crate) fn note_own_write(&mut self, command: &Command, args: Args<'_>) {
+    pub(super) fn note_own_write(&mut self, command: &Command, args: Args<'_>) {
         /// The largest number of such keys. Further ones stay until the master deletes them, or
         /// until this server is a master.
         const MOST: usize = 1 << 20;

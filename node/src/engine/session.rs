@@ -55,24 +55,24 @@ pub(crate) struct Watch {
     /// The version of the key.
     pub version: u64,
     /// Whether the key existed.
-    pub existed: bool,
+    pub(super) existed: bool,
 }
 
 /// Commands queued since MULTI.
 #[derive(Debug, Default)]
 pub(crate) struct Transaction {
     /// The commands with their arguments, in order.
-    pub queue: Vec<(&'static Command, OwnedArgs)>,
+    pub(crate) queue: Vec<(&'static Command, OwnedArgs)>,
     /// A command was refused while queuing: EXEC will abort.
-    pub doomed: bool,
+    pub(crate) doomed: bool,
     /// One of its commands writes.
     pub writes: bool,
     /// One of its commands writes, or may send something else to replicas.
-    pub may_propagate: bool,
+    pub(super) may_propagate: bool,
     /// One of its commands is refused where memory is short.
-    pub needs_memory: bool,
+    pub(super) needs_memory: bool,
     /// The memory that the queue takes, in bytes.
-    pub size: usize,
+    pub(crate) size: usize,
 }
 
 /// What a client has reported about itself with REPLCONF.
@@ -83,22 +83,22 @@ pub struct Handshake {
     /// The address at which it serves clients. Empty if this is the address of its connection.
     pub ip: String,
     /// It can find the end of a dump whose size it does not know.
-    pub eof: bool,
+    pub(crate) eof: bool,
     /// It accepts that a master continues the stream under another id.
-    pub psync2: bool,
+    pub(crate) psync2: bool,
     /// It wants a dump, and no stream of commands after it.
-    pub rdb_only: bool,
+    pub(crate) rdb_only: bool,
     /// What it wants in its dump.
-    pub wants: DumpContents,
+    pub(crate) wants: DumpContents,
 }
 
 /// What a client has subscribed to.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Subscriptions {
     /// Channels.
-    pub channels: BTreeSet<Box<[u8]>>,
+    pub(crate) channels: BTreeSet<Box<[u8]>>,
     /// Patterns of channels.
-    pub patterns: BTreeSet<Box<[u8]>>,
+    pub(crate) patterns: BTreeSet<Box<[u8]>>,
     /// Shard channels.
     pub shard: BTreeSet<Box<[u8]>>,
 }
@@ -211,11 +211,11 @@ pub struct Session {
     /// The group of the append-only file with the last write of its earlier turns.
     pub(crate) last_group: u64,
     /// Present if its last wait for replicas is that of WAITAOF.
-    pub(crate) file_wait: Option<FileWait>,
+    pub(super) file_wait: Option<FileWait>,
     /// Whether its last requests have imported keys from another node and are not answered yet.
-    pub(crate) has_imported: bool,
+    pub(super) has_imported: bool,
     /// Whether the answer to one of its last requests is ASK, and is not sent yet.
-    pub(crate) is_sent_on: bool,
+    pub(super) is_sent_on: bool,
     /// Whether the replicas were told of slots that its next request gives to this node.
     pub(crate) has_told_slots: bool,
     /// Whether its FLUSHALL waits for the memory too, when the empty data set is saved.
@@ -332,7 +332,7 @@ impl Session {
 
     /// Counts a name that it has subscribed to, watches or waits for. Closes the connection if the
     /// names take too much memory.
-    pub(crate) fn add_name(&mut self, name: &[u8]) {
+    pub(super) fn add_name(&mut self, name: &[u8]) {
         self.names += Self::name_size(name);
         if self.names > MAX_NAMES {
             self.kill();
@@ -340,7 +340,7 @@ impl Session {
     }
 
     /// Stops counting a name.
-    pub(crate) fn drop_name(&mut self, name: &[u8]) {
+    pub(super) fn drop_name(&mut self, name: &[u8]) {
         self.names = self.names.saturating_sub(Self::name_size(name));
     }
 
@@ -358,7 +358,7 @@ impl Session {
     }
 
     /// Whether it is another server that replicates or sends an import. Its output shows no data to a client.
-    pub(crate) fn is_peer(&self) -> bool {
+    pub(super) fn is_peer(&self) -> bool {
         self.repeats || self.replica.is_some() || self.inflow.is_some()
     }
 
@@ -373,7 +373,7 @@ impl Session {
     }
 
     /// Whether it may only change its subscriptions.
-    pub(crate) fn in_subscriber_mode(&self) -> bool {
+    pub(super) fn in_subscriber_mode(&self) -> bool {
         self.outbox.protocol() == Protocol::Resp2 && !self.subscriptions.is_empty()
     }
 

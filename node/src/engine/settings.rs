@@ -15,40 +15,40 @@ use crate::persistence::saving::save_points;
 pub(crate) struct CachedLimits {
     pub(crate) max_bulk: i64,
     /// Whether writes are refused after a save has failed.
-    pub(crate) stops_writes: bool,
+    pub(super) stops_writes: bool,
     pub(crate) query_buffer: usize,
     /// Whether the user `default` does not accept just any password.
     pub(crate) password: bool,
     /// `maxmemory`, or `usize::MAX` without a limit.
     pub(crate) max_memory: usize,
     /// The least memory in use that eviction has reached since the limit was exceeded or changed.
-    pub(crate) ceiling: usize,
+    pub(super) ceiling: usize,
     /// `maxmemory-clients`, or `usize::MAX` without a limit.
     pub(crate) clients_memory: usize,
     pub(crate) policy: Option<Policy>,
     pub(crate) samples: usize,
     /// The longest time for which keys are evicted before a command runs.
-    pub(crate) eviction_time: Duration,
+    pub(super) eviction_time: Duration,
     /// How much time is spent on finding expired keys: `active-expire-effort`.
-    pub(crate) expire_effort: u32,
+    pub(super) expire_effort: u32,
     /// `min-replicas-to-write`.
-    pub(crate) min_replicas: i64,
+    pub(super) min_replicas: i64,
     /// The limits of normal clients, of clients with subscriptions, and of replicas.
     pub(crate) output: [OutputLimit; 3],
     /// A command that takes this number of microseconds is slow. `u64::MAX` means that none is.
-    pub(crate) slow_micros: u64,
+    pub(super) slow_micros: u64,
     /// A command that takes this number of milliseconds is a latency spike. 0 means that none is.
     pub(crate) spike_ms: u64,
     /// Whether spikes or the loads of slots are noted. A command tests both at once.
-    pub(crate) measures: bool,
-    pub(crate) track_times: bool,
+    pub(super) measures: bool,
+    pub(super) track_times: bool,
     /// Which keyspace events are published, and in which form.
     pub(crate) notices: Notices,
     /// Whether DEL frees large values in another thread. The next two fields say it for FLUSHALL
     /// and FLUSHDB, and for eviction.
     pub(crate) lazy_del: bool,
     pub(crate) lazy_flush: bool,
-    pub(crate) lazy_eviction: bool,
+    pub(super) lazy_eviction: bool,
 }
 
 impl Control {

@@ -7,13 +7,13 @@ use crate::config::Key;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ShutdownRules {
     /// The data is saved, also without save points.
-    pub save: bool,
+    pub(crate) save: bool,
     /// The data is not saved.
-    pub nosave: bool,
+    pub(crate) nosave: bool,
     /// The server does not wait for its replicas.
-    pub now: bool,
+    pub(crate) now: bool,
     /// The server ends although the data cannot be saved.
-    pub force: bool,
+    pub(crate) force: bool,
 }
 
 impl ShutdownRules {

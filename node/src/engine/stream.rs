@@ -21,7 +21,7 @@ impl Control {
 
 impl Server<'_> {
     /// Adds writes of this server to the stream, unless it follows a master.
-    pub(crate) fn feed_replicas(&mut self, writes: Cow<'_, [u8]>) {
+    pub(super) fn feed_replicas(&mut self, writes: Cow<'_, [u8]>) {
         if self.control.replication.master.is_none() {
             self.extend_stream(writes);
         }
@@ -59,7 +59,7 @@ impl Server<'_> {
 
     /// Asks the replicas for their offsets, if something waits for them. While a replica takes over
     /// by CLUSTER FAILOVER, the request waits, because it would be part of the stream.
-    pub(crate) fn ask_replicas(&mut self) {
+    pub(super) fn ask_replicas(&mut self) {
         let replication = &mut self.control.replication;
         if !replication.awaits_successor && std::mem::take(&mut replication.asks) {
             self.control.propagation.add_for_replicas(OwnedArgs::new(["REPLCONF", "GETACK", "*"]).args());

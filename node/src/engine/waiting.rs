@@ -11,9 +11,9 @@ use crate::resp::OwnedArgs;
 #[derive(Debug)]
 pub(crate) struct Blocked {
     /// What the client waits for.
-    pub why: Waiting,
+    pub(crate) why: Waiting,
     /// Unix time in milliseconds, or `None` to wait forever.
-    pub until_ms: Option<i64>,
+    pub(crate) until_ms: Option<i64>,
 }
 
 impl Blocked {
@@ -79,7 +79,7 @@ pub(crate) enum Reason {
 impl Reason {
     /// Whether the wait belongs to a transfer between nodes. The limit of a linearizable shard does not
     /// shorten it, and neither does a client that stops sending.
-    pub(crate) fn is_transfer(self) -> bool {
+    pub(super) fn is_transfer(self) -> bool {
         matches!(self, Self::Imports | Self::Replica { .. } | Self::Room)
     }
 }

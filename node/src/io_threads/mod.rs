@@ -31,7 +31,7 @@ use carrier::{Carrier, carry_all};
 pub(crate) use client_stream::ClientStream;
 use handover::{WakeUps, pipe};
 use stream::Remote;
-pub use stream::Stream;
+pub(crate) use stream::Stream;
 
 /// The items that `handover.rs` uses in the server. Its tests use others.
 mod sync {

@@ -15,7 +15,7 @@ use crate::resp::{Limits, Parser, ProtocolError};
 
 /// The bytes of a client's requests and replies.
 #[derive(Debug)]
-pub enum Stream {
+pub(crate) enum Stream {
     /// This thread owns the socket.
     Socket(TcpStream),
     /// Another thread owns the socket.
@@ -122,7 +122,7 @@ impl Stream {
 
 /// A client whose socket belongs to another thread.
 #[derive(Debug)]
-pub struct Remote {
+pub(crate) struct Remote {
     requests: Reader,
     replies: Writer,
     /// Requests that the other thread has read, and how many bytes of them have been passed on.

@@ -7,29 +7,29 @@ use std::time::Duration;
 #[derive(Clone, Debug, Default)]
 pub struct Stats {
     /// Connections accepted.
-    pub connections: u64,
+    pub(crate) connections: u64,
     /// Connections refused by `maxclients` or protected mode.
-    pub rejected: u64,
+    pub(crate) rejected: u64,
     /// Commands run.
-    pub commands: u64,
+    pub(crate) commands: u64,
     /// Bytes read from clients.
-    pub input_bytes: u64,
+    pub(crate) input_bytes: u64,
     /// Bytes sent to clients.
-    pub output_bytes: u64,
+    pub(crate) output_bytes: u64,
     /// Bytes sent to replicas. They are also counted in `output_bytes`.
-    pub dump_bytes: u64,
+    pub(crate) dump_bytes: u64,
     /// Bytes read from a master.
-    pub replication_input: u64,
+    pub(crate) replication_input: u64,
     /// Requests of a master that failed here.
-    pub unexpected_errors: u64,
+    pub(crate) unexpected_errors: u64,
     /// Replicas that could continue the stream.
-    pub continued: u64,
+    pub(crate) continued: u64,
     /// Replicas that asked to continue the stream, but could not.
-    pub not_continued: u64,
+    pub(crate) not_continued: u64,
     /// The time spent on searching for expired keys in the background.
-    pub expiring: Duration,
+    pub(crate) expiring: Duration,
     /// How often that search ran out of time because there were too many keys.
-    pub expire_cut: u64,
+    pub(crate) expire_cut: u64,
     /// For how long more memory was in use than `maxmemory` allows, in milliseconds. The current
     /// time of excess is not included.
     pub exceeded_ms: i64,
@@ -38,41 +38,41 @@ pub struct Stats {
     /// Error replies of commands.
     pub errors: u64,
     /// Keys dropped because of `maxmemory`.
-    pub evicted: u64,
+    pub(crate) evicted: u64,
     /// Saves of the data set that were begun.
-    pub saves: u64,
+    pub(crate) saves: u64,
     /// Snapshots taken for saves and for rewrites of the append-only file.
-    pub snapshots: u64,
+    pub(crate) snapshots: u64,
     /// How long it took to begin the last snapshot, in microseconds.
-    pub snapshot_micros: u128,
+    pub(crate) snapshot_micros: u128,
     /// Clients that asked for a dump of the whole data set.
-    pub full_dumps: u64,
+    pub(crate) full_dumps: u64,
     /// Clients closed because of `maxmemory-clients`.
-    pub evicted_clients: u64,
+    pub(crate) evicted_clients: u64,
     /// Clients closed because they left too much output unread.
-    pub output_limit_disconnections: u64,
+    pub(crate) output_limit_disconnections: u64,
     /// Clients closed because their requests took too much memory.
-    pub query_limit_disconnections: u64,
+    pub(crate) query_limit_disconnections: u64,
     /// Reads from clients.
     pub reads: u64,
     /// Writes to clients.
     pub writes: u64,
     /// Error replies by their code.
-    pub error_codes: BTreeMap<Box<str>, u64>,
+    pub(crate) error_codes: BTreeMap<Box<str>, u64>,
     /// The counters of each command, by its id.
-    pub of_commands: Vec<CommandStats>,
+    pub(crate) of_commands: Vec<CommandStats>,
     /// The most memory that was in use, in bytes.
-    pub peak_memory: usize,
+    pub(crate) peak_memory: usize,
     /// When the log last warned of commands in HTTP requests, as Unix time in milliseconds.
-    pub http_warning_ms: Option<i64>,
+    pub(crate) http_warning_ms: Option<i64>,
     /// The most bytes that recently waited for a single client.
-    pub waiting: Waiting,
+    pub(crate) waiting: Waiting,
 }
 
 /// The most input and output that waited for one client, in bytes, in each of the last seconds
 /// (server.c `ClientsPeakMemInput`).
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Waiting {
+pub(crate) struct Waiting {
     /// For each of the last seconds: the second, the most input and the most output.
     places: [(i64, usize, usize); 8],
 }
@@ -134,13 +134,13 @@ impl Stats {
 #[derive(Clone, Debug, Default)]
 pub struct CommandStats {
     /// How often it ran.
-    pub calls: u64,
+    pub(crate) calls: u64,
     /// The total time that it took, in microseconds.
-    pub micros: u64,
+    pub(crate) micros: u64,
     /// How often it was refused before it ran.
-    pub rejected: u64,
+    pub(crate) rejected: u64,
     /// How often its reply was an error.
-    pub failed: u64,
+    pub(crate) failed: u64,
     /// How long each run took; absent before the first one, or without `latency-tracking`.
     pub times: Option<Box<Times>>,
 }
@@ -268,11 +268,11 @@ pub(crate) struct Slow {
     /// Its number. The numbers increase.
     pub id: u64,
     /// When it ran, as Unix time in seconds.
-    pub time: i64,
+    pub(crate) time: i64,
     /// How long it took, in microseconds.
-    pub micros: u64,
+    pub(crate) micros: u64,
     /// Its arguments, shortened.
-    pub args: Vec<Vec<u8>>,
+    pub(crate) args: Vec<Vec<u8>>,
     /// The address of the client that sent it.
     pub peer: String,
     /// The name of the client.

@@ -4,18 +4,18 @@
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Loading {
     /// When loading began, as Unix time in seconds.
-    pub started_unix: i64,
+    pub(crate) started_unix: i64,
     /// The size of all files together, in bytes; 0 if it is not known.
-    pub total_bytes: u64,
+    pub(crate) total_bytes: u64,
     /// How many bytes of the files are loaded.
-    pub loaded_bytes: u64,
+    pub(crate) loaded_bytes: u64,
     /// The memory in use when the file was written, in bytes; 0 if it is not known.
-    pub used_memory: u64,
+    pub(crate) used_memory: u64,
     /// Whether clients are served from the old data meanwhile.
-    pub is_async: bool,
+    pub(crate) is_async: bool,
     /// Whether all is loaded, and the node waits for a first other node of its cluster. To clients and
     /// peers it is then a node whose cluster is down, so that nodes can be started one after the other.
-    pub is_alone: bool,
+    pub(crate) is_alone: bool,
 }
 
 /// What was loaded so far.
@@ -35,5 +35,5 @@ pub(crate) struct StreamPosition {
     /// The offset (`repl-offset`).
     pub offset: i64,
     /// The database that is selected in the stream (`repl-stream-db`).
-    pub db: usize,
+    pub(crate) db: usize,
 }

@@ -122,7 +122,7 @@ mod system {
 
     pub(super) fn share(_: &File, _: i64) {}
 
-    pub(super) fn is_shared_by_other(_: &File, _: i64) -> bool {
+    fn is_shared_by_other(_: &File, _: i64) -> bool {
         false
     }
 }

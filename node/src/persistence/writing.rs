@@ -24,13 +24,13 @@ const BETWEEN_SYNCS: usize = 4 * 1024 * 1024;
 #[derive(Clone, Debug)]
 pub(crate) struct Replacement {
     /// The file that is written first.
-    pub temporary: PathBuf,
+    pub(crate) temporary: PathBuf,
     /// The file whose place it takes.
     pub path: PathBuf,
     /// Whether fsync is called while the content is written, and not only at the end.
-    pub incremental_fsync: bool,
+    pub(crate) incremental_fsync: bool,
     /// Threads that use the same temporary file share this lock, and so work one after the other.
-    pub turn: Arc<Mutex<()>>,
+    pub(crate) turn: Arc<Mutex<()>>,
 }
 
 /// Why a file was not written.
@@ -39,7 +39,7 @@ pub(crate) struct WriteError {
     /// The step that failed, with the word of Redis's log.
     pub step: &'static str,
     /// The error of the system.
-    pub error: io::Error,
+    pub(crate) error: io::Error,
 }
 
 impl fmt::Display for WriteError {

@@ -33,7 +33,7 @@ pub use load::RdbReader;
 pub(crate) use seal::{Piece, Sealer};
 pub(crate) use support::Dialect;
 
-/// The RDB version of Redis 7.0, which is written unless the data needs a later [`Dialect`].
+/// The RDB version of Redis 7.0, which is written unless the data needs a later `Dialect`.
 pub const RDB_VERSION: u16 = 10;
 
 /// The field of a file that names an open import of slots, with the words of its ESTABLISH.

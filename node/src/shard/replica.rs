@@ -33,7 +33,7 @@ impl Stage {
 #[derive(Debug)]
 pub(crate) struct Replica {
     /// The stage of its synchronization.
-    pub stage: Stage,
+    pub(crate) stage: Stage,
     /// When it asked for a dump, as Unix time in milliseconds.
     pub(crate) since_ms: i64,
     /// How much of the dump it has taken, in bytes.
@@ -45,7 +45,7 @@ pub(crate) struct Replica {
     /// The offset up to which its append-only file is durable.
     pub(crate) durable: Option<i64>,
     /// When the server last heard from it, as Unix time in milliseconds.
-    pub heard_ms: i64,
+    pub(crate) heard_ms: i64,
     /// When it last acknowledged more than before, or all that there is, as Unix time in milliseconds.
     pub(crate) advanced_ms: i64,
     /// What it has said with its last acknowledgement.
@@ -141,7 +141,7 @@ impl Replication {
 
 /// What a dump for a client has (REPLCONF RDB-FILTER-ONLY).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum DumpContents {
+pub(crate) enum DumpContents {
     /// Functions and keys.
     #[default]
     All,

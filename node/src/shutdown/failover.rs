@@ -28,7 +28,7 @@ const MAX_REPLY: usize = 1024;
 
 impl Control {
     /// Whether this server is a cluster node that owns slots.
-    pub(crate) fn owns_slots(&self) -> bool {
+    pub(super) fn owns_slots(&self) -> bool {
         self.routes.as_ref().is_some_and(|routes| (0..SLOTS).any(|n| routes.is_mine(Slot::new(n))))
     }
 
@@ -44,7 +44,7 @@ impl Control {
 }
 
 /// Lets a replica take over, and waits until it has. The log says why if none does.
-pub(crate) async fn fail_over_before_shutdown(shared: &Shared) {
+pub(super) async fn fail_over_before_shutdown(shared: &Shared) {
     let is_due = || {
         let control = &shared.borrow().control;
         control.shutdown.is_some() && !control.stopping && control.loading.is_none() && control.owns_slots()

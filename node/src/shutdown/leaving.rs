@@ -14,7 +14,7 @@ const LOOK: Duration = Duration::from_millis(10);
 const BALLOT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Waits until the shard has another member, gives it the slots, and asks for a view without this node.
-pub(crate) async fn leave_view(shared: &Shared) {
+pub(super) async fn leave_view(shared: &Shared) {
     let membership = || {
         let control = &shared.borrow().control;
         let waits = control.shutdown.is_some_and(|rules| !rules.now) && control.loading.is_none();

@@ -19,7 +19,7 @@ impl Control {
 
 /// Waits until all replicas have the last writes, for `shutdown-timeout` at most. Clients do not
 /// write meanwhile.
-pub(crate) async fn let_replicas_catch_up(shared: &Shared) {
+pub(super) async fn let_replicas_catch_up(shared: &Shared) {
     /// How often the replicas are checked.
     const LOOK: Duration = Duration::from_millis(10);
     let mut pause_before: Option<Pause> = None;

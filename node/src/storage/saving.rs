@@ -33,23 +33,23 @@ const AHEAD: usize = 4 * 1024 * 1024;
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct SaveReport {
     /// Whether a save is under way.
-    pub is_running: bool,
+    pub(crate) is_running: bool,
     /// How many seconds the running save has taken.
-    pub running_seconds: Option<i64>,
+    pub(crate) running_seconds: Option<i64>,
     /// How many keys it has written, and how many it has to write.
     pub keys: (u64, u64),
     /// How many bytes it has copied because they were about to change.
-    pub copied: usize,
+    pub(crate) copied: usize,
     /// Changes since the data was last saved.
-    pub changes: u64,
+    pub(crate) changes: u64,
     /// Whether the last background save failed.
-    pub failed: bool,
+    pub(crate) failed: bool,
     /// When the data was last saved, as Unix time in seconds.
-    pub saved_unix: i64,
+    pub(crate) saved_unix: i64,
     /// How many seconds the last background save took.
-    pub took_seconds: Option<i64>,
+    pub(crate) took_seconds: Option<i64>,
     /// How many bytes the last background save copied.
-    pub last_copied: usize,
+    pub(crate) last_copied: usize,
 }
 
 /// What a save does next.
@@ -83,7 +83,7 @@ impl Control {
     }
 
     /// Notes how far the data goes in the file that `dbfilename` names at the start.
-    pub(crate) fn note_loaded_snapshot(&mut self, progress: Progress) {
+    pub(super) fn note_loaded_snapshot(&mut self, progress: Progress) {
         let place = std::env::current_dir().unwrap_or_default();
         self.saves.first_path = place.join(&*self.config.text(key::DBFILENAME));
         self.saves.progress = progress;
@@ -481,7 +481,7 @@ impl Server<'_> {
     }
 
     /// Notes that the file on disk has the current data.
-    pub(crate) fn counts_as_saved(&mut self) {
+    pub(super) fn counts_as_saved(&mut self) {
         self.control.saves.saved_changes = self.data.changes();
     }
 }

@@ -44,9 +44,9 @@ pub struct Library {
 #[derive(Clone)]
 pub struct Function {
     /// How it is run.
-    pub script: Script,
+    pub(crate) script: Script,
     /// What it does.
-    pub description: Option<Rc<[u8]>>,
+    pub(crate) description: Option<Rc<[u8]>>,
 }
 
 /// The library that is being loaded.

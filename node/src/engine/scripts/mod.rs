@@ -40,14 +40,14 @@ pub struct Scripts {
     /// Whether memory was short when the running command began.
     pub(super) is_short_of_memory: bool,
     /// Whether scripts may run all commands (DEBUG SET-DISABLE-DENY-SCRIPTS).
-    pub allow_all: bool,
+    pub(crate) allow_all: bool,
     /// Serves other clients while a script takes too long.
     pub attend: fn(&mut Server<'_>),
 }
 
 /// A script or a function that can be run.
 #[derive(Clone)]
-pub struct Script {
+pub(crate) struct Script {
     compiled: Rc<Compiled>,
     /// What it declares about itself. Functions always do, but only some scripts.
     flags: Option<Flags>,

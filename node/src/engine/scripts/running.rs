@@ -71,9 +71,9 @@ impl Run {
 #[derive(Debug)]
 pub(crate) struct RunningFunction<'r> {
     /// The request that called it.
-    pub request: Args<'r>,
+    pub(crate) request: Args<'r>,
     /// How long it has run.
-    pub duration: Duration,
+    pub(crate) duration: Duration,
 }
 
 impl Call<'_> {

@@ -51,7 +51,7 @@ pub(crate) async fn load_aof(shared: &Shared) -> Result<(), String> {
 }
 
 /// Loads all files that the manifest names.
-pub(crate) async fn load_files(shared: &Shared) -> Result<(), String> {
+async fn load_files(shared: &Shared) -> Result<(), String> {
     let begun = Instant::now();
     let log = Rc::clone(&shared.borrow().control.log);
     let directory = shared.borrow_mut().control.lock_aof()?;

@@ -207,7 +207,7 @@ impl Server<'_> {
     }
 
     /// Begins a rewrite. Returns false if that fails; the log says why.
-    pub(crate) fn start_rewrite(&mut self) -> bool {
+    fn start_rewrite(&mut self) -> bool {
         // The writes until now belong to the old file.
         self.hand_over();
         let Some(shared) = self.control.this.upgrade() else { return false };

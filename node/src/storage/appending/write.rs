@@ -136,7 +136,7 @@ impl Server<'_> {
     }
 
     /// Writes all gathered writes before it returns. The replies are sent later.
-    pub(crate) fn finish_writing(&mut self) {
+    pub(super) fn finish_writing(&mut self) {
         self.hand_over();
         if let Some(failure) = &mut self.control.aof.failure {
             failure.retry = Instant::now();

@@ -320,7 +320,7 @@ impl Control {
 
 impl Server<'_> {
     /// Notes that the data in memory is that of the files.
-    pub(crate) fn note_loaded_keys(&mut self) {
+    pub(super) fn note_loaded_keys(&mut self) {
         self.control.saves.keeper.had_keys = self.has_keys();
     }
 }
