@@ -112,8 +112,7 @@ impl Model<'_> {
     fn deliver(&mut self, at: usize, input: JobInput) {
         let mut inputs = VecDeque::from([(at, input)]);
         while let Some((at, input)) = inputs.pop_front() {
-            self.step(at, |state, config, keys, out| state.job_step(config, input, keys, out));
-            for effect in self.states[at].take_job_effects() {
+            for effect in self.step(at, Input::Job(input)) {
                 let (job, message) = match effect {
                     JobEffect::Send { job, message } => (job, message),
                     JobEffect::SendSnapshot { job, .. } => {
@@ -143,17 +142,20 @@ impl Model<'_> {
         }
     }
 
-    /// Takes a step, and lets the jobs proceed in a second one. A node saves each by itself.
-    fn step(&mut self, at: usize, first: impl FnOnce(&mut NodeState, &Config, &Keys, &mut Effects)) {
-        let mut outs = [Effects::new(), Effects::new()];
-        first(&mut self.states[at], self.config, &self.held[at], &mut outs[0]);
-        self.states[at].proceed_promptly(self.config, &self.held[at], &mut outs[1]);
-        for out in outs {
+    /// Takes a step, and lets the jobs proceed in a second one. A node saves each by itself. Returns the
+    /// effects for jobs.
+    fn step(&mut self, at: usize, first: Input) -> Vec<JobEffect> {
+        let mut of_jobs = Vec::new();
+        for input in [first, Input::Job(JobInput::ProceedAll)] {
+            let mut out = Effects::new();
+            self.states[at].step(self.config, input, &self.held[at], &mut out);
             self.costs.note_saves(at, &out);
             if out.0.contains(&Effect::DropKeys(slot())) {
                 self.held[at].0 = 0;
             }
+            of_jobs.extend(out.of_jobs().cloned());
         }
+        of_jobs
     }
 
     /// The source hears the claim of the target, without which it deletes no key.
@@ -162,7 +164,7 @@ impl Model<'_> {
         let message = Box::new(slotproof_model::Message { header: self.states[1].header(self.config), body });
         let link = Link::Inbound(Some(self.states[1].me()));
         let claim = Input::Receive { link, message, receipt: Receipt::default(), dice: Dice::Least };
-        self.step(0, |state, config, keys, out| state.step(config, claim, keys, out));
+        self.step(0, claim);
     }
 }
 

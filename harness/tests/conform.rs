@@ -8,6 +8,7 @@ mod shard;
 use std::path::{Path, PathBuf};
 
 use slotproof::lab::conform::{Difference, conform};
+use slotproof_model::migration::JobEffect;
 use slotproof_model::{
     Address, Command, Config, Dice, Effect, Effects, Input, Link, NoKeys, NodeId, NodeState, Receipt, Timer,
     nodes_conf, wire,
@@ -55,7 +56,9 @@ fn carry_out(trace: &mut TraceWriter, out: &Effects, syncs: bool, is_connected: 
                 }
             }
             Effect::DropKeys(slot) => trace.write(Event::Dropped { slot: *slot, keys: 1 }).unwrap(),
-            Effect::Send { .. } if !is_connected => trace.write(Event::Unsent).unwrap(),
+            Effect::Send { .. } | Effect::Job(JobEffect::Call { .. }) if !is_connected => {
+                trace.write(Event::Unsent).unwrap()
+            }
             Effect::Send { message, .. } => {
                 let frame = frame_hash(&wire::encode(message));
                 trace.write(Event::Sent { link: 1, frame, stamps: Vec::new() }).unwrap();

@@ -2,6 +2,7 @@
 
 use crate::input::{Delay, Timer};
 use crate::message::Message;
+use crate::migration::JobEffect;
 use crate::note::Note;
 use crate::types::id::NodeId;
 use crate::types::slot::Slot;
@@ -97,6 +98,16 @@ pub enum Effect {
     },
     /// Answer the command of this input.
     Reply(Reply),
+    /// Something for the [jobs](crate::migration) or the [views](crate::views). Any input can cause it,
+    /// because the bus ends jobs too. These effects come after all others of their step.
+    Job(JobEffect),
+}
+
+impl Effect {
+    /// Returns the content of an [`Effect::Job`].
+    pub fn as_job(&self) -> Option<&JobEffect> {
+        if let Self::Job(effect) = self { Some(effect) } else { None }
+    }
 }
 
 /// Where a message goes.
@@ -149,6 +160,11 @@ impl Effects {
     /// Returns the reply, if the input was a command.
     pub fn reply(&self) -> Option<&Reply> {
         self.0.iter().find_map(|e| if let Effect::Reply(r) = e { Some(r) } else { None })
+    }
+
+    /// Returns the effects for jobs and views, in order.
+    pub fn of_jobs(&self) -> impl Iterator<Item = &JobEffect> {
+        self.0.iter().filter_map(Effect::as_job)
     }
 
     pub(crate) fn push(&mut self, effect: Effect) {

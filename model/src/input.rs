@@ -1,6 +1,7 @@
 //! Everything that can happen to a node.
 
 use crate::message::Message;
+use crate::migration::JobInput;
 use crate::protocol::command::Command;
 use crate::types::id::NodeId;
 
@@ -77,6 +78,13 @@ pub enum Input {
         /// shard ([`crate::shard::Lineage::is_outdated`]).
         outdated: bool,
     },
+    /// Something has happened to the [jobs](crate::migration) or the [views](crate::views).
+    Job(JobInput),
+    /// This input has arrived in the replication stream of a master with `setslot_is_replicated`. It is
+    /// a SETSLOT ([`Self::Command`]), or the open slots of a full synchronisation
+    /// ([`Self::MasterSlots`]). Only modelled shells give it, so a trace cannot hold it.
+    #[cfg_attr(feature = "serde", serde(skip))]
+    FromMaster(Box<Input>),
 }
 
 /// The connection on which a message arrived.

@@ -10,12 +10,13 @@
 //! |---|---|---|
 //! | [`Config`] | the settings that the protocol reads, and its [`Rules`] | the shell, which reports a change by [`Input::Reconfigured`] |
 //! | [`NodeState`] | all that the protocol remembers: the table of nodes, the owner of each slot, epochs, open slots, failure reports | [`NodeState::new`] for a new node, [`NodeState::from_saved`] from nodes.conf |
-//! | [`Input`] | one thing that happened: a message, a connection that is up, a timer, an operator's command | the shell |
+//! | [`Input`] | one thing that happened: a message, a connection that is up, a timer, an operator's command, an event of a job or a view | the shell |
 //! | [`Keyspace`] | the number of keys in a slot, and in all slots | the shell, which keeps the data |
 //! | [`Effects`] | what the shell has to do, in order | the step |
 //! | [`RouteTable`] | which node serves a client's request; routing reads nothing else | [`NodeState::route_table`], after [`Effect::RoutesChanged`] |
 //! | [`migrate::Transfer`] | which keys MIGRATE deletes, when it does so, and what it answers | the shell, one for each MIGRATE |
-//! | [`migration`] | the jobs of atomic slot migration, as Valkey and Redis run them | [`NodeState::job_step`] |
+//! | [`migration`] | the jobs of atomic slot migration, as Valkey and Redis run them | [`NodeState::step`], for [`Input::Job`] |
+//! | [`views`] | the members of a linearizable shard, and the gate that holds its replies | [`NodeState::step`], for [`migration::JobInput::View`] |
 //! | [`shard`] | whose data is newer, who copies whom, and who may join after a start | the shell, which moves the data |
 //! | [`pace`] | time stamps, armed timers, and when a heartbeat is due | the shell, which passes its clock in |
 //! | [`OwnRule`] | a rule of your own, which stands between the input and the built-in rules | you; [`NodeState::follow_own_rule`] sets it |

@@ -1,5 +1,5 @@
 //! The trace of a run: the inputs of the protocol core, the effects that it asked for, and what the
-//! server did with them. Between these records of the bus stand those of the shard ([`ShardEvent`]).
+//! server did with them. Between these records stand those of the shard ([`ShardEvent`]).
 //!
 //! A trace needs no other file. Its first record holds the configuration, with the rules, and the
 //! state in which the node began. A record consists of its length, its CRC-32 (4 bytes each,
@@ -9,7 +9,6 @@ mod format_16;
 mod format_17;
 mod format_18;
 mod format_3;
-mod job;
 mod shard;
 mod tracer;
 
@@ -19,9 +18,9 @@ use std::io::{self, BufWriter, Read, Write};
 use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
+use slotproof_model::migration::JobEffect;
 use slotproof_model::{Config, Effect, Input, NodeId, NodeState, Slot, wire};
 
-pub use job::JobEvent;
 pub use shard::{Entry, ShardEvent};
 pub(crate) use tracer::Tracer;
 
@@ -146,6 +145,9 @@ pub enum Event {
     End,
     /// nodes.conf is written and durable. An earlier step had failed to write it.
     SavedLate,
+    /// The shell has taken the effects for jobs of the last step, after it has executed the others. Only
+    /// the formats up to 21 have this record, and their steps lack these effects.
+    JobEffects(Vec<JobEffect>),
 }
 
 /// An answer of the keyspace.
@@ -230,11 +232,6 @@ impl TraceWriter {
         self.frame(&(self.now_us(), shard::TAG, what))
     }
 
-    /// Appends a record about the jobs.
-    pub fn job(&mut self, what: &JobEvent) -> io::Result<()> {
-        self.frame(&(self.now_us(), job::TAG, what))
-    }
-
     fn now_us(&self) -> u64 {
         u64::try_from(self.begun.elapsed().as_micros()).unwrap_or(u64::MAX)
     }
@@ -287,7 +284,7 @@ impl std::fmt::Display for TraceError {
 
 impl std::error::Error for TraceError {}
 
-/// Reads a trace. As an iterator it returns only the records of the bus, and [`Self::next_entry`]
+/// Reads a trace. As an iterator it leaves out the records about the shard, and [`Self::next_entry`]
 /// returns all.
 #[derive(Debug)]
 pub struct TraceReader<R> {
@@ -357,7 +354,9 @@ impl<R: Read> TraceReader<R> {
             (3, _) => format_3::record(bytes).map(Entry::Bus),
             (15 | 16, _) => format_16::record(bytes).map(Entry::Bus),
             (_, ((at_us, shard::TAG), rest)) => postcard::from_bytes(rest).map(|it| Entry::Shard(at_us, it)),
-            (_, ((at_us, job::TAG), rest)) => postcard::from_bytes(rest).map(|it| Entry::Job(at_us, it)),
+            (..=21, ((at_us, format_18::JOB_TAG), rest)) => {
+                format_18::job_event(rest).map(|what| Entry::Bus(Record { at_us, what }))
+            }
             _ => postcard::from_bytes(bytes).map(Entry::Bus),
         }
     }
@@ -413,7 +412,7 @@ impl<R: Read> Iterator for TraceReader<R> {
     fn next(&mut self) -> Option<Self::Item> {
         std::iter::from_fn(|| self.next_entry()).find_map(|entry| match entry {
             Ok(Entry::Bus(record)) => Some(Ok(record)),
-            Ok(Entry::Shard(..) | Entry::Job(..)) => None,
+            Ok(Entry::Shard(..)) => None,
             Err(e) => Some(Err(e)),
         })
     }

@@ -21,15 +21,11 @@ impl OwnRule for Counts {
             *count += 1;
             node.send_own(message.header.sender, &[*count]);
         }
-        node.built_in(input);
-    }
-
-    fn job_step(&self, node: &mut Turn<'_>, count: &mut u8, input: JobInput) {
         match input {
-            JobInput::Command { .. } => {
+            Input::Job(JobInput::Command { .. }) => {
                 node.effects().push(Effect::Reply(Reply::Error(count.to_string().into())))
             }
-            _ => node.built_in_job(input),
+            _ => node.built_in(input),
         }
     }
 }

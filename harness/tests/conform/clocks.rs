@@ -3,12 +3,11 @@
 use std::cell::RefCell;
 
 use slotproof::lab::conform::conform;
-use slotproof_model::migration::{Call, JobEffect, JobInput, JobName, Outcome};
+use slotproof_model::migration::{Call, JobInput, JobName, Outcome};
 use slotproof_model::{
-    Config, Dice, Effect, Effects, Epoch, Input, Keyspace, Link, NodeId, NodeState, Receipt, Rules, Slot,
-    wire,
+    Config, Dice, Effect, Effects, Epoch, Input, Keyspace, Link, NodeId, Receipt, Rules, Slot, wire,
 };
-use slotproof_node::trace::{Answer, Event, JobEvent, TraceWriter, frame_hash};
+use slotproof_node::trace::{Answer, Event, TraceWriter, frame_hash};
 
 use super::{carry_out, member};
 
@@ -30,16 +29,6 @@ impl Keyspace for Keys {
     }
 }
 
-fn job_effects(trace: &mut TraceWriter, state: &mut NodeState) {
-    let effects = state.take_job_effects();
-    if !effects.is_empty() {
-        trace.job(&JobEvent::Effects(effects.clone())).unwrap();
-    }
-    for _ in effects.iter().filter(|effect| matches!(effect, JobEffect::Call { .. })) {
-        trace.write(Event::Unsent).unwrap();
-    }
-}
-
 /// Node 3 hands slot 5 over to node 2, and deletes its key when it hears a claim at epoch 4. By its trace,
 /// the target was killed once, and learns `outcome`. Returns the violations.
 fn violations(outcome: Outcome, target_begins_us: u64) -> Vec<String> {
@@ -56,14 +45,12 @@ fn violations(outcome: Outcome, target_begins_us: u64) -> Vec<String> {
     };
     let target_learns = |outcome| {
         let (mut trace, mut state) = begin(2, "target", target_begins_us);
-        let input = JobInput::Called { from: id(1), call: Call::Decided { job, outcome } };
+        let input = Input::Job(JobInput::Called { from: id(1), call: Call::Decided { job, outcome } });
         let (keys, mut out) = (Keys::default(), Effects::new());
-        state.job_step(&config, input.clone(), &keys, &mut out);
-        let (effects, digest) = (postcard::to_vec(&out.0).unwrap(), state.digest());
+        state.step(&config, input.clone(), &keys, &mut out);
         trace.write(Event::Received { link: 1, from: id(1), frame: 0 }).unwrap();
-        trace.job(&JobEvent::Step { input, answers: keys.0.take(), unsaved: None, effects, digest }).unwrap();
+        trace.step(input, keys.0.take(), None, &out.0, state.digest()).unwrap();
         carry_out(&mut trace, &out, true, false);
-        job_effects(&mut trace, &mut state);
         trace.flush().unwrap();
         out.0
             .into_iter()
@@ -83,7 +70,6 @@ fn violations(outcome: Outcome, target_begins_us: u64) -> Vec<String> {
     assert!(out.0.contains(&Effect::DropKeys(Slot::new(5))), "{out:?}");
     trace.step(input, keys.0.take(), None, &out.0, state.digest()).unwrap();
     carry_out(&mut trace, &out, true, false);
-    job_effects(&mut trace, &mut state);
     trace.flush().unwrap();
     // Without this trace, which is cut off, the merge would wait for the frames of the target.
     let killed = dir.path().join("killed");

@@ -36,8 +36,8 @@ use slotproof_node::trace::TraceReader;
 fn members<R: OwnRule>(rule: R, node: &mut NodeState, method: &Method<'_>, storage: &Storage) {
     node.follow_own_rule(rule);
     let _ = (NodeState::masters_to_ask_before, Rules::of, Message::own_payload, recipe::Method::Guarded);
-    let _ = (|it: &RouteTable| it.route_blocked(false, false, std::iter::empty()), R::job_step);
-    let _ = (Turn::built_in, Turn::built_in_job, Turn::effects, Turn::job_effects, Turn::set_stage);
+    let _ = (|it: &RouteTable| it.route_blocked(false, false, std::iter::empty()), R::step);
+    let _ = (Turn::built_in, Turn::effects, Turn::set_stage);
     let _ = (Turn::send, Turn::send_own, Turn::broadcast_pong);
     let _ = (
         Scenario::parse,

@@ -221,6 +221,8 @@ impl Net {
                 self.tell(line);
             }
             Effect::Deliver { .. } => {}
+            // It has no atomic migrations and no linearizable shards.
+            Effect::Job(_) => {}
             Effect::Reply(_) => unreachable!("kept apart by the caller"),
         }
     }

@@ -7,19 +7,20 @@ use slotproof_model::check::compare::Comparison;
 use slotproof_model::check::scenario::Scenario;
 use slotproof_model::check::world::Extension;
 use slotproof_model::migration::{JobCommand, JobInput, Stage};
-use slotproof_model::{Effect, OwnRule, Reply, Turn};
+use slotproof_model::{Effect, Input, OwnRule, Reply, Turn};
 
 struct NoCancelAfterGrant;
 
 impl OwnRule for NoCancelAfterGrant {
     type Memory = ();
 
-    fn job_step(&self, node: &mut Turn<'_>, (): &mut (), input: JobInput) {
-        let cancels = matches!(input, JobInput::Command { command: JobCommand::CancelSlotMigrations, .. });
+    fn step(&self, node: &mut Turn<'_>, (): &mut (), input: Input) {
+        let cancels =
+            matches!(input, Input::Job(JobInput::Command { command: JobCommand::CancelSlotMigrations, .. }));
         if cancels && node.state().jobs().iter().any(|job| job.stage == Stage::Granted) {
             node.effects().push(Effect::Reply(Reply::Error("The slots are granted already".into())));
         } else {
-            node.built_in_job(input);
+            node.built_in(input);
         }
     }
 }

@@ -5,7 +5,7 @@ use slotproof_model::check::scenario::Scenario;
 use slotproof_model::check::spec::{Broken, RoleReport, RoleSearch};
 use slotproof_model::check::world::Extension;
 use slotproof_model::migration::{JobCommand, JobInput, Stage};
-use slotproof_model::{Effect, OwnRule, Reply, Turn};
+use slotproof_model::{Effect, Input, OwnRule, Reply, Turn};
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Variant {
@@ -18,15 +18,16 @@ enum Variant {
 impl OwnRule for Variant {
     type Memory = ();
 
-    fn job_step(&self, node: &mut Turn<'_>, (): &mut (), input: JobInput) {
+    fn step(&self, node: &mut Turn<'_>, (): &mut (), input: Input) {
         let job_in = |node: &Turn<'_>, stage| {
             node.state().jobs().iter().find(|it| it.stage == stage).map(|it| it.name)
         };
-        let cancels = matches!(input, JobInput::Command { command: JobCommand::CancelSlotMigrations, .. });
+        let cancels =
+            matches!(input, Input::Job(JobInput::Command { command: JobCommand::CancelSlotMigrations, .. }));
         if *self == Self::NoLateCancel && cancels && job_in(node, Stage::Frozen).is_some() {
             return node.effects().push(Effect::Reply(Reply::Error("The slots are frozen already".into())));
         }
-        node.built_in_job(input);
+        node.built_in(input);
         if *self == Self::FreezesAtOnce
             && let Some(job) = job_in(node, Stage::Announcing)
         {

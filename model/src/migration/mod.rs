@@ -20,10 +20,9 @@
 //!
 //! # What a shell must do
 //!
-//! - **Steps.** [`NodeState::job_step`](crate::NodeState::job_step) takes a [`JobInput`], and emits
-//!   ordinary effects, such as `Persist` and `Send`. After *every* step of either kind the shell
-//!   executes those first. Then it executes
-//!   [`take_job_effects`](crate::NodeState::take_job_effects), because the bus ends jobs too.
+//! - **Steps.** The shell gives each [`JobInput`] as [`Input::Job`](crate::Input::Job), and gets each
+//!   [`JobEffect`] as [`Effect::Job`](crate::Effect::Job). Any other input can have such effects too,
+//!   because the bus ends jobs.
 //! - **Connections.** A connection belongs to one job of this node, from [`JobEffect::Connect`] or
 //!   [`JobEffect::Accept`] until [`JobEffect::Close`] or [`JobInput::ConnectionLost`]. The shell
 //!   reports nothing about it afterwards. What was sent before a `Close` may still arrive. A message
@@ -34,8 +33,7 @@
 //!   its replicas. Redis uses a second connection for the snapshot, and executes the writes only after
 //!   it. One queue in this order is therefore equal to both connections.
 //! - **Waiting.** While [`Job::waits_for`] names something, the shell gives [`JobInput::Proceed`] as
-//!   soon as that has happened. A shell that never has to wait uses
-//!   [`job_step_promptly`](crate::NodeState::job_step_promptly).
+//!   soon as that has happened. A shell that never has to wait gives [`JobInput::ProceedAll`].
 //! - **Pause.** Between [`JobEffect::PauseWrites`] with `true` and with `false`, no client writes to
 //!   any slot, and no key expires. This is independent of [`Effect::StopWrites`](crate::Effect). Unless
 //!   [`reads_imports`](crate::NodeState::reads_imports) holds, the shell reads nothing from the stream

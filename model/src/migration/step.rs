@@ -1,116 +1,26 @@
-//! The entry points of jobs. They give each input to the protocol and the role that it concerns.
+//! Gives each input of the jobs to the protocol and the role that it concerns.
 
 use super::handover;
 use super::job::{JobName, Role, Stage};
 use super::shared::{Event, Refusal};
 use super::vocabulary::{JobCommand, JobEffect, JobInput, Message, Notice};
-use crate::config::{Config, Keyspace};
-use crate::effect::{Effect, Effects, Reply};
+use crate::effect::{Effect, Reply};
 use crate::input::Dice;
-use crate::protocol::own_rule::jobs::is_for_own_rule;
 use crate::protocol::step::{StepContext, mutation};
 use crate::state::NodeState;
-use crate::state::own_rule::{AnyInput, Around};
-use crate::views;
 
 impl NodeState {
-    /// Takes one input of the jobs, like [`Self::step`]. The shell executes `out`, and then
-    /// [`Self::take_job_effects`]. A node whose disk may be full uses [`Self::job_step_and_save`].
-    pub fn job_step(&mut self, config: &Config, input: JobInput, keys: &dyn Keyspace, out: &mut Effects) {
-        self.scratch.jobs = Default::default();
-        self.scratch.promise = Default::default();
-        match self.own_rule.take_if(|_| is_for_own_rule(&input)) {
-            Some(own) => self.step_by_own_rule(own, AnyInput::Job(input), Around { config, keys }, out),
-            None => self.job_step_by_built_in_rules(input, &mut StepContext { config, keys, out }),
+    pub(crate) fn step_of_jobs(&mut self, input: JobInput, cx: &mut StepContext<'_>) {
+        if input != JobInput::ProceedAll || self.waiting_job().is_some() {
+            self.change_jobs(cx, |node, cx| node.job_input(input, cx));
         }
     }
 
-    pub(crate) fn job_step_by_built_in_rules(&mut self, input: JobInput, cx: &mut StepContext<'_>) {
-        self.change_jobs(cx, |node, cx| node.job_input(input, cx));
-    }
-
-    /// Takes one input like [`Self::job_step`], and saves its result like [`Self::step_and_save`].
-    ///
-    /// If `save` fails, the step is taken back, as if its input had been lost. A command is answered with
-    /// the error, and the job of the input fails if it still may. Only a chosen view, and what my master has
-    /// settled, is kept.
-    pub fn job_step_and_save(
-        &mut self,
-        config: &Config,
-        input: JobInput,
-        keys: &dyn Keyspace,
-        out: &mut Effects,
-        save: impl FnOnce(&Self, bool) -> Result<(), Box<str>>,
-    ) {
-        let (start, before) = (out.0.len(), self.clone());
-        self.job_step(config, input.clone(), keys, out);
-        let Some(&Effect::Persist { fsync }) = out.0.get(start) else { return };
-        let Err(why) = save(self, fsync) else { return };
-        if let JobInput::FromMaster(Notice::Settled { .. } | Notice::View { .. })
-        | JobInput::Loaded(_)
-        | JobInput::View(views::Input::Called(_, views::Call::Chosen(_))) = input
-        {
-            return self.keep_unsaved(config, start, out);
+    /// Fails a job whose step could not be saved, if it still may fail.
+    pub(crate) fn fail_unsaved_job(&mut self, name: JobName, why: &str, cx: &mut StepContext<'_>) {
+        if let Some(job) = self.job(&name).filter(|it| it.role != Role::Tracking).cloned() {
+            self.change_jobs(cx, |node, cx| node.fail_job(&job, why, cx));
         }
-        *self = before;
-        self.scratch.jobs = Default::default();
-        out.0.truncate(start);
-        let why = format!("error saving the cluster node config: {why}");
-        match input {
-            JobInput::Command { .. } => out.push(Effect::Reply(Reply::Error(why.into()))),
-            JobInput::Received { job, .. } | JobInput::Proceed(job) | JobInput::Voters { job, .. } => {
-                let Some(job) = self.job(&job).filter(|it| it.role != Role::Tracking).cloned() else {
-                    return;
-                };
-                let cx = &mut StepContext { config, keys, out };
-                self.with_jobs(cx, |node, cx| node.fail_job(&job, &why, cx));
-                self.keep_unsaved(config, start, out);
-            }
-            _ => {}
-        }
-    }
-
-    /// Keeps a step that cannot be saved, except for what it has promised.
-    fn keep_unsaved(&mut self, config: &Config, start: usize, out: &mut Effects) {
-        if let Some(Effect::Persist { .. }) = out.0.get(start) {
-            out.0.remove(start);
-            self.take_back_promise(config, start, out);
-        }
-    }
-
-    /// Takes one input like [`Self::job_step`], and lets all jobs proceed until none waits for
-    /// anything at this node.
-    pub fn job_step_promptly(
-        &mut self,
-        config: &Config,
-        input: JobInput,
-        keys: &dyn Keyspace,
-        out: &mut Effects,
-    ) {
-        if self.own_rule.is_some() {
-            let start = out.0.len();
-            self.job_step(config, input, keys, out);
-            return self.proceed_by_own_rule(start, Around { config, keys }, out);
-        }
-        self.scratch.jobs = Default::default();
-        self.with_jobs(&mut StepContext { config, keys, out }, |node, cx| {
-            node.job_input(input, cx);
-            node.proceed_with_all(cx);
-        });
-    }
-
-    /// Continues the last step, and lets all jobs proceed until none waits for anything at this node.
-    pub fn proceed_promptly(&mut self, config: &Config, keys: &dyn Keyspace, out: &mut Effects) {
-        if self.own_rule.is_some() {
-            self.proceed_by_own_rule(out.0.len(), Around { config, keys }, out);
-        } else if self.waiting_job().is_some() {
-            self.with_jobs(&mut StepContext { config, keys, out }, Self::proceed_with_all);
-        }
-    }
-
-    /// Returns what the last step has asked the shell to do for jobs, in order.
-    pub fn take_job_effects(&mut self) -> Vec<JobEffect> {
-        core::mem::take(&mut self.scratch.jobs).effects
     }
 
     /// Returns what a full copy of my data says about jobs.
@@ -123,11 +33,6 @@ impl NodeState {
         });
         let of_master = self.jobs.of_master.iter().filter(|task| task.end.is_none());
         of_jobs.chain(of_master.cloned().map(Notice::Task)).collect()
-    }
-
-    fn with_jobs(&mut self, cx: &mut StepContext<'_>, change: impl FnOnce(&mut Self, &mut StepContext<'_>)) {
-        self.scratch.promise = Default::default();
-        self.change_jobs(cx, change);
     }
 
     /// Changes the jobs within a step, and does all that follows from the change.
@@ -180,6 +85,7 @@ impl NodeState {
             }
             JobInput::Received { job, message } => self.job_event(job, Event::Received(message), cx),
             JobInput::Proceed(job) => self.job_event(job, Event::Proceed, cx),
+            JobInput::ProceedAll => self.proceed_with_all(cx),
             JobInput::ConnectionLost(job) => self.job_event(job, Event::ConnectionLost, cx),
             JobInput::DataRefused(job) => self.job_event(job, Event::DataRefused, cx),
             JobInput::Timer { job, timer } => self.job_event(job, Event::Timer(timer), cx),

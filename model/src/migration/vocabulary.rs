@@ -78,6 +78,9 @@ pub enum JobInput {
     TidyUp(JobName),
     /// Something has happened to the views of linearizable shards.
     View(crate::views::Input),
+    /// All jobs proceed until none waits for anything at this node. A shell that never has to wait gives
+    /// this after each other input, in place of [`Self::Proceed`].
+    ProceedAll,
 }
 
 /// A command of an operator.

@@ -3,8 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use crate::config::{Config, Keyspace};
-use crate::effect::Effects;
 use crate::input::Input;
 use crate::protocol::own_slots::OwnSlots;
 use crate::protocol::step::StepContext;
@@ -13,9 +11,7 @@ use crate::types::id::{Epoch, NodeId};
 use crate::types::slot::Slot;
 
 impl NodeState {
-    /// Takes an input that has arrived in the replication stream of a master with
-    /// `setslot_is_replicated`. It is a SETSLOT
-    /// ([`Input::Command`]), or the open slots of a full synchronisation ([`Input::MasterSlots`]).
+    /// Unwraps an [`Input::FromMaster`], and notes that the step has come in the replication stream.
     ///
     /// The master executes a SETSLOT only when all its online replicas have acknowledged it. A
     /// replica tests the command against its own view, and acknowledges it even if it refuses it.
@@ -25,15 +21,12 @@ impl NodeState {
     /// - **Source**: none, it is `clusterCommandSetSlot` of Valkey 8.0
     /// - **Switches**: `setslot_is_replicated`
     /// - **Worlds**: `valkey-target-fails`, `valkey-last-slot`, `valkey-replica-forgets-slot`
-    pub fn step_from_master(
-        &mut self,
-        config: &Config,
-        input: Input,
-        keys: &dyn Keyspace,
-        out: &mut Effects,
-    ) {
-        self.scratch.is_from_master = config.rules.setslot_is_replicated;
-        self.step(config, input, keys, out);
+    pub(crate) fn note_origin(&mut self, mut input: Input) -> Input {
+        while let Input::FromMaster(repeated) = input {
+            self.scratch.is_from_master = true;
+            input = *repeated;
+        }
+        input
     }
 
     /// Opens the slots that are open at my master. My other open slots stay open, and nothing is saved.

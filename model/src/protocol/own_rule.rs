@@ -1,7 +1,7 @@
 //! A rule from another crate. It stands between a node's input and the built-in rules, in a world
 //! and in a real node alike.
 
-pub(crate) mod jobs;
+mod jobs;
 
 use std::fmt::Debug;
 use std::hash::Hash;
@@ -11,9 +11,9 @@ use crate::config::{Config, Keyspace};
 use crate::effect::{Effect, Effects, To};
 use crate::input::{Dice, Input, Link, Timer};
 use crate::message::{Body, Heartbeat, Message};
-use crate::migration::{JobEffect, JobInput};
+use crate::migration::{self, JobEffect, JobInput};
 use crate::protocol::step::StepContext;
-use crate::state::own_rule::{AnyInput, Around, Attached, Kept, Stepper};
+use crate::state::own_rule::{Around, Attached, Kept, Stepper};
 use crate::state::{NodeState, Todo};
 use crate::types::id::{Epoch, NodeId};
 use crate::types::slot::Slot;
@@ -25,22 +25,26 @@ const OWN_MESSAGE: [u8; 8] = *b"own-rule";
 /// as it sees fit. `docs/check/own-rule.md` is the manual, and the example `own_rule` shows a whole check.
 ///
 /// A rule does not get the inputs that worlds leave out or replace: [`Input::HeartbeatDue`],
-/// [`Input::LinkUp`], [`Input::Publish`], [`Input::Reconfigured`] and [`Input::ReplicaJoined`].
+/// [`Input::LinkUp`], [`Input::Publish`], [`Input::Reconfigured`] and [`Input::ReplicaJoined`]. Of the
+/// [jobs](crate::migration) these are [`JobInput::DataRefused`], [`JobInput::Flushed`],
+/// [`JobInput::Repeat`], [`JobInput::Tidy`], [`JobInput::TidyUp`], [`JobInput::View`] and the message
+/// `Ack`. It gets [`JobInput::ProceedAll`] as one [`JobInput::Proceed`] for each wait, and only the
+/// content of an [`Input::FromMaster`].
 ///
 /// # Conditions
 ///
 /// A world stands for real nodes only if the rule keeps to these conditions. A world checks them in
 /// each step, and reports a breach like a violated property.
 ///
-/// - The result depends only on the arguments of [`Self::step`] or [`Self::job_step`].
+/// - The result depends only on the arguments of [`Self::step`].
 /// - A heartbeat is passed to [`Turn::built_in`], with its link and its kind. Its content may be
 ///   changed. A PING and a PONG on an inbound connection have the same result.
-/// - A timer is passed on too, except for [`Timer::PongOverdue`]. At [`Timer::AskForVotesAgain`] the
-///   rule only changes or removes requests for votes.
+/// - An [`Input::Timer`] is passed on too, except for [`Timer::PongOverdue`]. At
+///   [`Timer::AskForVotesAgain`] the rule only changes or removes requests for votes.
 /// - A command gets a reply.
-/// - Only the effects that [`Turn::effects`] and [`Turn::job_effects`] list are changed.
+/// - Only the effects that [`Turn::effects`] lists are changed.
 /// - [`JobInput::Called`], [`JobInput::ConnectionLost`] and [`JobInput::Loaded`] are passed to
-///   [`Turn::built_in_job`] as they are. No call is made up.
+///   [`Turn::built_in`] as they are. No call is made up.
 /// - [`JobInput::Opened`] gets one answer. After [`JobInput::Proceed`] the job has left its stage.
 /// - The timer `Silence` and a lost connection have the same result.
 /// - A call or [`JobInput::Overdue`] that changes nothing in the node gets no further effects.
@@ -49,23 +53,9 @@ pub trait OwnRule: Send + Sync + 'static {
     /// the node. A counterexample shows it by its `Debug` form.
     type Memory: Clone + Debug + Default + Eq + Hash + Send + Sync + 'static;
 
-    /// Handles one input. `node.built_in(input)` alone changes nothing in the protocol.
-    fn step(&self, node: &mut Turn<'_>, memory: &mut Self::Memory, input: Input) {
-        let _ = memory;
-        node.built_in(input);
-    }
-
-    /// Handles one input of the jobs of [atomic migrations](crate::migration).
-    /// `node.built_in_job(input)` alone changes nothing in the protocol. A timer that is not passed on
-    /// starts again.
-    ///
-    /// A rule does not get the inputs that worlds leave out or merge: [`JobInput::DataRefused`],
-    /// [`JobInput::Flushed`], [`JobInput::Repeat`], [`JobInput::Tidy`], [`JobInput::TidyUp`] and the
-    /// message `Ack`.
-    fn job_step(&self, node: &mut Turn<'_>, memory: &mut Self::Memory, input: JobInput) {
-        let _ = memory;
-        node.built_in_job(input);
-    }
+    /// Handles one input. `node.built_in(input)` alone changes nothing in the protocol. A timer of a job
+    /// that is not passed on starts again.
+    fn step(&self, node: &mut Turn<'_>, memory: &mut Self::Memory, input: Input);
 }
 
 /// A node during one step of an [`OwnRule`].
@@ -75,6 +65,7 @@ pub trait OwnRule: Send + Sync + 'static {
 pub struct Turn<'a> {
     state: &'a mut NodeState,
     around: Around<'a>,
+    /// The effects so far. Those for jobs wait in the state, except while the rule looks at them.
     out: Effects,
     /// The effects of the built-in rules that the rule must not change, and their broadcast PONGs.
     built_in: Vec<Effect>,
@@ -89,7 +80,7 @@ pub struct Turn<'a> {
     /// The messages of the built-in rules that the rule may change.
     built_in_messages: Vec<Effect>,
     /// The input of this step, until the built-in rules get it.
-    unpassed: Option<AnyInput>,
+    unpassed: Option<Input>,
     /// Whether the rule has set an owner or an epoch, or has used the built-in rules for what it has made
     /// up: any input of the bus, or a step of a job that changes an owner or deletes keys.
     has_intervened: bool,
@@ -111,13 +102,21 @@ impl<'a> Turn<'a> {
         self.around.keys
     }
 
-    /// Lets the built-in rules handle an input. It may be the input of this step, a changed one, or
-    /// one that the rule has made, such as a command.
+    /// Lets the built-in rules handle an input. It may be the input of this step, a changed one, one
+    /// that the rule has kept in its memory, or one that it has made, such as a command.
     pub fn built_in(&mut self, input: Input) {
-        self.passed.extend(Duty::of(&input));
-        let is_of_step = |it: &mut AnyInput| matches!(it, AnyInput::Bus(it) if *it == input);
-        self.has_intervened |= self.unpassed.take_if(is_of_step).is_none();
-        self.with_built_in_rules(|state, cx| state.step_by_built_in_rules(cx.config, input, cx.keys, cx.out));
+        let is_made_up = self.unpassed.take_if(|it| *it == input).is_none();
+        match &input {
+            Input::Job(input) => self.passed_to_jobs.push(input.clone()),
+            input => {
+                self.passed.extend(Duty::of(input));
+                self.has_intervened |= is_made_up;
+            }
+        }
+        match is_made_up {
+            true => self.with_made_up_step(|state, cx| state.step_by_built_in_rules(input, cx)),
+            false => self.with_built_in_rules(|state, cx| state.step_by_built_in_rules(input, cx)),
+        }
     }
 
     /// Returns the state and the effects that [`Self::built_in`] would lead to, and changes nothing.
@@ -131,8 +130,13 @@ impl<'a> Turn<'a> {
     ///
     /// A rule may add, change and remove [`Effect::Persist`], [`Effect::DropKeys`],
     /// [`Effect::Disconnect`], [`Effect::Log`], [`Effect::Reply`], and messages
-    /// to [`To::Outbound`] that are not heartbeats. It may also remove a broadcast PONG.
+    /// to [`To::Outbound`] that are not heartbeats. For jobs these are [`JobEffect::Send`],
+    /// [`JobEffect::DeleteKeys`] and [`JobEffect::Refuse`]. It may also remove a broadcast PONG and
+    /// [`JobEffect::Abort`].
+    ///
+    /// The effects for jobs are executed after the others, wherever the rule puts them.
     pub fn effects(&mut self) -> &mut Vec<Effect> {
+        self.out.0.extend(self.state.scratch.jobs.effects.drain(..).map(Effect::Job));
         &mut self.out.0
     }
 
@@ -200,20 +204,20 @@ impl<'a> Turn<'a> {
 
     /// Runs built-in code, and notes its effects. All requests to save become one, ahead of the rest.
     fn with_built_in_rules(&mut self, run: impl FnOnce(&mut NodeState, &mut StepContext<'_>)) {
+        self.state.defer_job_effects(&mut self.out);
         let earlier = take_persist(&mut self.out.0);
-        let (start, start_of_jobs) = (self.out.0.len(), self.job_effects().len());
+        let (start, start_of_jobs) = (self.out.0.len(), self.state.scratch.jobs.effects.len());
         let Around { config, keys } = self.around;
         run(self.state, &mut StepContext { config, keys, out: &mut self.out });
         self.built_in.extend(self.out.0[start..].iter().filter(|e| !is_free(e)).cloned());
         self.built_in_messages.extend(self.out.0[start..].iter().filter(|e| is_free_message(e)).cloned());
-        let of_jobs = self.state.scratch.jobs.effects.iter().skip(start_of_jobs);
-        self.built_in_of_jobs.extend(of_jobs.filter(|e| !jobs::is_free(e)).cloned());
         let of_jobs = self.state.scratch.jobs.effects.get(start_of_jobs..).unwrap_or_default();
+        self.built_in_of_jobs.extend(of_jobs.iter().filter(|e| !jobs::is_free(e)).cloned());
         self.built_in_deletes.extend(deleted_slots(&self.out.0[start..], of_jobs));
         save_first(&mut self.out.0, earlier);
     }
 
-    /// Like [`Self::with_built_in_rules`], for a step of a job that no input has asked for.
+    /// Like [`Self::with_built_in_rules`], for a step that no input has asked for.
     fn with_made_up_step(&mut self, run: impl FnOnce(&mut NodeState, &mut StepContext<'_>)) {
         let (owners, deletes) = (self.state.owners.clone(), self.built_in_deletes.len());
         self.with_built_in_rules(run);
@@ -226,7 +230,7 @@ impl<'a> Turn<'a> {
         self.out.0.retain(|effect| !matches!(effect, Effect::DropKeys(slot) if slot.index() >= slots));
         self.with_built_in_rules(|state, cx| {
             if state.todo != Todo::default() && !cx.config.split_before_sleep {
-                state.step_by_built_in_rules(cx.config, Input::BeforeSleep, cx.keys, cx.out);
+                state.step_by_built_in_rules(Input::BeforeSleep, cx);
             } else if core::mem::take(&mut state.scratch.routes_changed) {
                 cx.out.push(Effect::RoutesChanged);
             }
@@ -268,11 +272,14 @@ impl<'a> Turn<'a> {
 }
 
 /// Returns the slots whose keys these effects delete.
-pub(crate) fn deleted_slots(effects: &[Effect], of_jobs: &[JobEffect]) -> impl Iterator<Item = Slot> {
+pub(crate) fn deleted_slots<'a>(
+    effects: &[Effect],
+    of_jobs: impl IntoIterator<Item = &'a JobEffect>,
+) -> impl Iterator<Item = Slot> {
     let dropped =
         effects.iter().filter_map(|it| if let Effect::DropKeys(slot) = it { Some(*slot) } else { None });
     let sets = of_jobs
-        .iter()
+        .into_iter()
         .filter_map(|it| if let JobEffect::DeleteKeys(slots) = it { Some(slots) } else { None });
     dropped.chain(sets.flat_map(|slots| slots.iter()))
 }
@@ -342,6 +349,7 @@ fn is_broadcast(effect: &Effect) -> bool {
 
 /// Returns whether an own rule gets an input.
 pub(crate) fn is_for_own_rule(input: &Input) -> bool {
+    use JobInput::{DataRefused, Flushed, ProceedAll, Received, Repeat, Tidy, TidyUp, View};
     !matches!(
         input,
         Input::HeartbeatDue { .. }
@@ -349,6 +357,8 @@ pub(crate) fn is_for_own_rule(input: &Input) -> bool {
             | Input::Publish { .. }
             | Input::Reconfigured
             | Input::ReplicaJoined
+            | Input::Job(DataRefused(_) | Flushed | ProceedAll | Repeat | Tidy | TidyUp(_) | View(_))
+            | Input::Job(Received { message: migration::Message::Ack, .. })
     )
 }
 
@@ -369,17 +379,10 @@ type Further = fn(&Turn<'_>) -> Option<&'static str>;
 fn erased_with<R: OwnRule>(rule: R, further: Further) -> Arc<dyn Stepper> {
     struct Erased<R>(R, Further);
     impl<R: OwnRule> Stepper for Erased<R> {
-        fn step(
-            &self,
-            state: &mut NodeState,
-            kept: &mut Kept,
-            input: AnyInput,
-            around: Around<'_>,
-        ) -> Effects {
+        fn step(&self, state: &mut NodeState, kept: &mut Kept, input: Input, around: Around<'_>) -> Effects {
             let mut memory: R::Memory = kept.memory().cloned().unwrap_or_default();
-            let (out, breach) = take_turn(state, input, around, self.1, &mut |node, input| match input {
-                AnyInput::Bus(input) => self.0.step(node, &mut memory, input),
-                AnyInput::Job(input) => self.0.job_step(node, &mut memory, input),
+            let (out, breach) = take_turn(state, input, around, self.1, &mut |node, input| {
+                self.0.step(node, &mut memory, input)
             });
             let breach = kept.breach.or(breach);
             *kept = Kept { memory: (memory != R::Memory::default()).then(|| Arc::new(memory) as _), breach };
@@ -392,15 +395,14 @@ fn erased_with<R: OwnRule>(rule: R, further: Further) -> Arc<dyn Stepper> {
 /// Lets a rule handle an input. Returns the effects, and the condition that the rule has broken.
 fn take_turn(
     state: &mut NodeState,
-    input: AnyInput,
+    input: Input,
     around: Around<'_>,
     further: Further,
-    rule: &mut dyn FnMut(&mut Turn<'_>, AnyInput),
+    rule: &mut dyn FnMut(&mut Turn<'_>, Input),
 ) -> (Effects, Option<&'static str>) {
-    let (duty, is_command, of_jobs) = match &input {
-        AnyInput::Bus(input) => (Duty::of(input), matches!(input, Input::Command { .. }), None),
-        AnyInput::Job(input) => (None, matches!(input, JobInput::Command { .. }), Some(input.clone())),
-    };
+    let duty = Duty::of(&input);
+    let is_command = matches!(input, Input::Command { .. } | Input::Job(JobInput::Command { .. }));
+    let of_jobs = if let Input::Job(input) = &input { Some(input.clone()) } else { None };
     let waiting = of_jobs.as_ref().and_then(|input| jobs::waiting(state, input));
     let (built_in, passed, built_in_of_jobs, passed_to_jobs) = Default::default();
     let mut turn = Turn {
@@ -425,7 +427,7 @@ fn take_turn(
         .breach(duty, is_command)
         .or_else(|| turn.breach_of_jobs(of_jobs.as_ref(), waiting.as_ref()))
         .or_else(|| further(&turn));
-    (turn.out, breach)
+    (Effects(core::mem::take(turn.effects())), breach)
 }
 
 impl NodeState {
@@ -442,27 +444,32 @@ impl NodeState {
     }
 
     /// Takes a step by the rule `own`, which has been taken out of this state.
-    pub(crate) fn step_by_own_rule(
+    pub(super) fn step_by_own_rule(
         &mut self,
         mut own: Box<Attached>,
-        input: AnyInput,
-        around: Around<'_>,
-        out: &mut Effects,
+        input: Input,
+        cx: &mut StepContext<'_>,
     ) {
         let mut kept = own.kept.clone();
         // The rule sees only the effects of its own step.
-        let mut of_jobs = core::mem::take(&mut self.scratch.jobs.effects);
-        let mut effects = own.rule.step(self, &mut kept, input, around);
-        of_jobs.append(&mut self.scratch.jobs.effects);
-        self.scratch.jobs.effects = of_jobs;
+        let of_earlier_steps = core::mem::take(&mut self.scratch.jobs.effects);
+        let mut effects = own.rule.step(self, &mut kept, input, Around { config: cx.config, keys: cx.keys });
+        self.scratch.jobs.effects = of_earlier_steps;
+        self.defer_job_effects(&mut effects);
         if let Some((earlier, before)) = &mut self.scratch.promise.whole {
             // If the step cannot be saved, the rule forgets it too.
-            *earlier += out.0.len();
+            *earlier += cx.out.0.len();
             before.own_rule = Some(own.clone());
         }
         own.kept = kept;
         self.own_rule = Some(own);
-        out.0.append(&mut effects.0);
+        cx.out.0.append(&mut effects.0);
+    }
+
+    /// Moves the effects for jobs into the state, where they wait for the end of the step.
+    fn defer_job_effects(&mut self, effects: &mut Effects) {
+        self.scratch.jobs.effects.extend(effects.of_jobs().cloned());
+        effects.0.retain(|effect| effect.as_job().is_none());
     }
 }
 

@@ -14,6 +14,8 @@
 //! - A config epoch that the node took without a command is given back, and the messages that
 //!   announce it are not sent. The reason for the new epoch is still there when the next heartbeat
 //!   arrives.
+//! - A step of the jobs is taken back, as if its input had been lost. Its job fails if it still may.
+//!   Only a chosen view, loaded data, and what the master has settled are kept.
 //!
 //! Under [`crate::Rules::target_outbids_source`] a node keeps a slot that it has imported by taking
 //! a greater epoch than the claim of the source. It can't do so while its disk is full. After one
@@ -22,8 +24,40 @@
 use crate::config::{Config, Keyspace};
 use crate::effect::{Effect, Effects, Reply};
 use crate::input::Input;
-use crate::protocol::step::mutation;
+use crate::migration::{JobInput, JobName, Notice};
+use crate::protocol::step::{StepContext, mutation};
 use crate::state::{NodeState, Promise};
+use crate::views;
+
+/// What becomes of a step that cannot be saved.
+#[derive(Clone, Copy, PartialEq)]
+enum Unsaved {
+    /// It is taken back, and its command gets the error.
+    Refused,
+    /// It is taken back. The job of its input fails, if there is one.
+    Lost(Option<JobName>),
+    /// It is kept in memory, except for what it has promised.
+    Kept,
+}
+
+impl Unsaved {
+    fn of(input: &Input) -> Self {
+        match input {
+            Input::Command { .. } | Input::Job(JobInput::Command { .. }) => Self::Refused,
+            Input::FromMaster(repeated) => Self::of(repeated),
+            Input::Job(
+                JobInput::FromMaster(Notice::Settled { .. } | Notice::View { .. })
+                | JobInput::Loaded(_)
+                | JobInput::View(views::Input::Called(_, views::Call::Chosen(_))),
+            ) => Self::Kept,
+            Input::Job(
+                JobInput::Received { job, .. } | JobInput::Proceed(job) | JobInput::Voters { job, .. },
+            ) => Self::Lost(Some(*job)),
+            Input::Job(_) => Self::Lost(None),
+            _ => Self::Kept,
+        }
+    }
+}
 
 impl NodeState {
     /// Notes that this step is about to raise this node's own config epoch.
@@ -57,44 +91,57 @@ impl NodeState {
         out: &mut Effects,
         save: impl FnOnce(&Self, bool) -> Result<(), Box<str>>,
     ) {
-        let start = out.0.len();
-        let before_command = matches!(input, Input::Command { .. }).then(|| self.clone());
-        let jobs = self.jobs_before(&input);
-        self.step(config, input, keys, out);
-        let asked = out.0[start..].iter().enumerate().find_map(|(at, effect)| match effect {
-            Effect::Persist { fsync } => Some((start + at, *fsync)),
-            _ => None,
-        });
-        let Some((at, fsync)) = asked else { return };
-        let Err(why) = save(self, fsync) else { return };
-        out.0.remove(at);
-        if mutation!(config, PromisesUnsaved) {
-            return;
-        }
-        match before_command {
-            Some(before) => {
-                *self = before;
-                out.0.truncate(start);
-                let text = format!("error saving the cluster node config: {why}");
-                out.push(Effect::Reply(Reply::Error(text.into())));
-            }
-            None => {
-                let jobs = jobs.filter(|_| self.scratch.promise.whole.is_some());
-                self.take_back_promise(config, start, out);
-                // What the step has learned before its promise is kept, and may end jobs.
-                if let Some(before) = jobs {
-                    self.jobs_after(before, start, &mut super::step::StepContext { config, keys, out });
-                    out.0.extend(
-                        core::mem::take(&mut self.scratch.routes_changed).then_some(Effect::RoutesChanged),
-                    );
+        let (start, unsaved, is_of_bus) = (out.0.len(), Unsaved::of(&input), !matches!(input, Input::Job(_)));
+        let before = (unsaved != Unsaved::Kept).then(|| self.clone());
+        let jobs = self.jobs_before(&input).filter(|_| is_of_bus);
+        let cx = &mut StepContext { config, keys, out };
+        self.begin_step(input, cx);
+        if let Some(&Effect::Persist { fsync }) = cx.out.0.get(start)
+            && let Err(why) = save(self, fsync)
+        {
+            cx.out.0.remove(start);
+            match before {
+                _ if is_of_bus && mutation!(config, PromisesUnsaved) => {}
+                Some(before) => {
+                    *self = before;
+                    cx.out.0.truncate(start);
+                    self.report_unsaved(unsaved, &why, cx);
+                }
+                None => {
+                    let jobs = jobs.filter(|_| self.scratch.promise.whole.is_some());
+                    self.take_back_promise(config, start, cx.out);
+                    // What the step has learned before its promise is kept, and may end jobs.
+                    if let Some(before) = jobs {
+                        self.jobs_after(before, start, cx);
+                        let has_changed = core::mem::take(&mut self.scratch.routes_changed);
+                        cx.out.0.extend(has_changed.then_some(Effect::RoutesChanged));
+                    }
                 }
             }
+        }
+        self.end_step(out);
+    }
+
+    /// Gives the error to the command or the job whose step was taken back.
+    fn report_unsaved(&mut self, unsaved: Unsaved, why: &str, cx: &mut StepContext<'_>) {
+        let (start, text) = (cx.out.0.len(), format!("error saving the cluster node config: {why}"));
+        match unsaved {
+            Unsaved::Refused => cx.out.push(Effect::Reply(Reply::Error(text.into()))),
+            Unsaved::Lost(Some(job)) => {
+                self.scratch.promise = Promise::default();
+                self.fail_unsaved_job(job, &text, cx);
+                if let Some(Effect::Persist { .. }) = cx.out.0.get(start) {
+                    cx.out.0.remove(start);
+                    self.take_back_promise(cx.config, start, cx.out);
+                }
+            }
+            Unsaved::Lost(None) | Unsaved::Kept => {}
         }
     }
 
     /// Takes back what the last step did in an election, gives back the epoch that it took, and
     /// drops the messages that announce it.
-    pub(crate) fn take_back_promise(&mut self, config: &Config, start: usize, out: &mut Effects) {
+    fn take_back_promise(&mut self, config: &Config, start: usize, out: &mut Effects) {
         if let Some((effects, before)) = self.scratch.promise.whole.take() {
             *self = *before;
             // The slots without a copy are compared only at the end of a step.

@@ -3,8 +3,8 @@
 use crate::config::{Config, Keyspace};
 use crate::effect::{Effect, Effects};
 use crate::input::{Arrival, Delay, Input, Timer};
+use crate::migration::JobInput;
 use crate::protocol::own_rule::is_for_own_rule;
-use crate::state::own_rule::{AnyInput, Around};
 use crate::state::{NodeState, Promise};
 
 /// Whether a seeded fault is set. Without the feature `check` there are no seeded faults, and this
@@ -37,24 +37,41 @@ impl NodeState {
     /// A step handles the input, and then does the work that a node does before it sleeps
     /// (cluster.c `clusterBeforeSleep`, 7.0:4246). [`Config::split_before_sleep`] makes this work
     /// an input of its own. A step emits at most one [`Effect::Persist`], ahead of its other
-    /// effects.
+    /// effects, and each [`Effect::Job`] behind them.
     pub fn step(&mut self, config: &Config, input: Input, keys: &dyn Keyspace, out: &mut Effects) {
-        self.scratch.promise = Promise::default();
-        self.scratch.jobs = Default::default();
-        match self.own_rule.take_if(|_| is_for_own_rule(&input)) {
-            Some(own) => self.step_by_own_rule(own, AnyInput::Bus(input), Around { config, keys }, out),
-            None => self.step_by_built_in_rules(config, input, keys, out),
-        }
-        self.scratch.is_from_master = false;
+        self.begin_step(input, &mut StepContext { config, keys, out });
+        self.end_step(out);
     }
 
-    pub(crate) fn step_by_built_in_rules(
-        &mut self,
-        config: &Config,
-        input: Input,
-        keys: &dyn Keyspace,
-        out: &mut Effects,
-    ) {
+    /// Takes a step up to the moment at which it is saved. It can still be taken back then.
+    pub(super) fn begin_step(&mut self, input: Input, cx: &mut StepContext<'_>) {
+        self.scratch.promise = Promise::default();
+        self.scratch.jobs = Default::default();
+        let input = self.note_origin(input);
+        match self.own_rule.take_if(|_| is_for_own_rule(&input)) {
+            Some(own) => self.step_by_own_rule(own, input, cx),
+            None if self.own_rule.is_some() && input == Input::Job(JobInput::ProceedAll) => {
+                self.proceed_by_own_rule(cx);
+            }
+            None => self.step_by_built_in_rules(input, cx),
+        }
+    }
+
+    /// Appends the effects for jobs. They have waited in the state, so that a part of the step that is
+    /// taken back loses them too.
+    pub(crate) fn end_step(&mut self, out: &mut Effects) {
+        self.scratch.is_from_master = false;
+        out.0.extend(core::mem::take(&mut self.scratch.jobs).effects.into_iter().map(Effect::Job));
+    }
+
+    pub(crate) fn step_by_built_in_rules(&mut self, input: Input, cx: &mut StepContext<'_>) {
+        match self.note_origin(input) {
+            Input::Job(input) => self.step_of_jobs(input, cx),
+            input => self.step_of_bus(input, cx.config, cx.keys, cx.out),
+        }
+    }
+
+    fn step_of_bus(&mut self, input: Input, config: &Config, keys: &dyn Keyspace, out: &mut Effects) {
         let start = out.0.len();
         (self.scratch.successor, self.scratch.has_news) = (None, false);
         let mut cx = StepContext { config, keys, out };
@@ -93,6 +110,7 @@ impl NodeState {
             Input::Publish { sharded: true, channel, message } => {
                 self.publish_to_shard(&channel, &message, &mut cx);
             }
+            Input::Job(_) | Input::FromMaster(_) => unreachable!("the caller has unwrapped these"),
         }
         if was_stopped && self.successor().is_none() {
             // My slots may have changed while I reported nothing.

@@ -13,19 +13,11 @@ use super::NodeState;
 use crate::config::{Config, Keyspace};
 use crate::effect::Effects;
 use crate::input::Input;
-use crate::migration::JobInput;
 
 /// A rule whose type is erased. Only the call of the rule is compiled in the user's crate.
 pub(crate) trait Stepper: Send + Sync {
     /// Takes a step. `state` has no rule of its own meanwhile.
-    fn step(&self, state: &mut NodeState, kept: &mut Kept, input: AnyInput, around: Around<'_>) -> Effects;
-}
-
-/// An input of either kind.
-#[derive(Clone, PartialEq)]
-pub(crate) enum AnyInput {
-    Bus(Input),
-    Job(JobInput),
+    fn step(&self, state: &mut NodeState, kept: &mut Kept, input: Input, around: Around<'_>) -> Effects;
 }
 
 /// What a step reads beside the state.

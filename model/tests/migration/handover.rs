@@ -1,7 +1,7 @@
 //! The records and calls of a hand-over as text, and the operator's way out of an undecided one.
 
 use slotproof_model::migration::{Call, JobCommand, JobInput, Outcome, Terms};
-use slotproof_model::{Body, Dice, Effects, Epoch, Reply, Rules, Slot};
+use slotproof_model::{Body, Dice, Effects, Epoch, Input, Reply, Rules, Slot};
 
 use super::{A, B, C, Cluster, R, id};
 
@@ -21,7 +21,7 @@ fn in_doubt(node: usize, side: &str) -> Cluster {
 fn force(cluster: &mut Cluster, node: usize) -> Reply {
     let (input, mut out) =
         (JobInput::Command { command: JobCommand::DecideAlone, dice: Dice::Least }, Effects::new());
-    cluster.nodes[node].job_step(&cluster.config, input, &cluster.keys[node], &mut out);
+    cluster.nodes[node].step(&cluster.config, Input::Job(input), &cluster.keys[node], &mut out);
     out.reply().unwrap().clone()
 }
 

@@ -105,18 +105,23 @@ impl Cluster {
     }
 
     fn step(&mut self, at: usize, input: Input) -> Effects {
-        let mut out = Effects::new();
-        self.nodes[at].step(&self.config, input, &self.keys[at], &mut out);
-        self.nodes[at].proceed_promptly(&self.config, &self.keys[at], &mut out);
-        self.execute(at, &out, None);
-        out
+        self.step_promptly(at, input, None)
     }
 
     fn job_step(&mut self, at: usize, input: JobInput, from: Option<usize>) -> Effects {
-        let mut out = Effects::new();
-        self.nodes[at].job_step_promptly(&self.config, input, &self.keys[at], &mut out);
-        self.execute(at, &out, from);
-        out
+        self.step_promptly(at, Input::Job(input), from)
+    }
+
+    /// Takes a step, and ends all waits of the node. Returns the effects that are not for jobs.
+    fn step_promptly(&mut self, at: usize, first: Input, from: Option<usize>) -> Effects {
+        let mut all = Effects::new();
+        for input in [first, Input::Job(JobInput::ProceedAll)] {
+            let mut out = Effects::new();
+            self.nodes[at].step(&self.config, input, &self.keys[at], &mut out);
+            self.execute(at, &out, from);
+            all.0.extend(out.0.into_iter().filter(|effect| effect.as_job().is_none()));
+        }
+        all
     }
 
     fn execute(&mut self, at: usize, out: &Effects, from: Option<usize>) {
@@ -125,7 +130,7 @@ impl Cluster {
                 self.keys[at].0.remove(&(*slot).into());
             }
         }
-        for effect in self.nodes[at].take_job_effects() {
+        for effect in out.of_jobs().cloned() {
             match &effect {
                 JobEffect::Connect { job, to } => {
                     self.links.push((at, *job, (0..4).find(|n| id(*n) == *to).unwrap()));

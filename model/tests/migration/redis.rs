@@ -58,7 +58,7 @@ fn only_some_versions_end_the_stream_after_the_time_limit() {
         cluster.config.rules = Rules::named(name).unwrap();
         let (.., job, _) = cluster.stream.pop_front().unwrap();
         let (input, mut out) = (JobInput::Received { job, message: Message::Applied }, Effects::new());
-        cluster.nodes[A].job_step(&cluster.config, input, &cluster.keys[A], &mut out);
+        cluster.nodes[A].step(&cluster.config, Input::Job(input), &cluster.keys[A], &mut out);
         cluster.execute(A, &out, None);
         assert_eq!((cluster.stages(A), cluster.is_paused(A)), (vec!["handoff"], true));
         cluster.fire(A, JobTimer::Pause);

@@ -359,6 +359,7 @@ impl Cluster {
             Effect::Deliver { sharded, channel, message } => {
                 server.deliver(sharded, &channel, &message);
             }
+            Effect::Job(effect) => self.accept_job_effect(server, effect),
             Effect::Reply(_) => {}
         }
     }

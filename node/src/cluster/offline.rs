@@ -31,7 +31,12 @@ impl SavedCore {
     pub(crate) fn start(mut self, server: &mut Server<'_>) -> usize {
         let (imports, mut out) = (std::mem::take(&mut server.control.moves.imports), Effects::new());
         if !imports.is_empty() {
-            self.core.job_step(&self.config, JobInput::Loaded(imports), &server.data.dbs[0], &mut out);
+            self.core.step(
+                &self.config,
+                Input::Job(JobInput::Loaded(imports)),
+                &server.data.dbs[0],
+                &mut out,
+            );
         }
         self.core.step(&self.config, Input::Start, &server.data.dbs[0], &mut out);
         let dropped = |effect| match effect {

@@ -9,7 +9,7 @@ use slotproof_model::shard::{
 };
 use slotproof_model::{Address, NodeId, Validity};
 
-use super::{JobEvent, Record};
+use super::Record;
 
 /// The number that stands where other records have the number of their [`super::Event`].
 pub(super) const TAG: u32 = 100;
@@ -18,12 +18,10 @@ pub(super) const TAG: u32 = 100;
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Entry {
-    /// A record about the cluster bus.
+    /// A record about the core: the cluster bus, the jobs and the views.
     Bus(Record),
     /// A record about the shard, after its time as in [`Record::at_us`].
     Shard(u64, ShardEvent),
-    /// A record about the jobs of atomic slot migrations, after its time.
-    Job(u64, JobEvent),
 }
 
 /// A step of the shard's protocol, or a question to it. The last fields are the results.

@@ -33,10 +33,11 @@ pub fn handover(data: &[u8]) {
         node.load_handovers(text).map(|()| node)
     };
     let check = |node: &mut NodeState, input| {
-        node.job_step(&config, input, &NoKeys, &mut Effects::new());
-        for effect in node.take_job_effects() {
+        let mut out = Effects::new();
+        node.step(&config, Input::Job(input), &NoKeys, &mut out);
+        for effect in out.of_jobs() {
             if let JobEffect::Call { call, .. } = effect {
-                assert_eq!(Call::from_body(&call.body()), Some(Ok(call)));
+                assert_eq!(Call::from_body(&call.body()), Some(Ok(call.clone())));
             }
         }
         assert!(node.handovers().len() <= MAX_RECORDS);

@@ -48,7 +48,7 @@ fn a_rule_that_moves_nothing_or_breaks_its_conditions_fixes_nothing() {
     let idle = Rule(|node, _, _| node.effects().push(Effect::Reply(Reply::Ok)));
     let breaches = Rule(|node, memory, input| {
         if let JobInput::Timer { job, .. } = input {
-            node.job_effects().push(JobEffect::ExtendPause(job));
+            node.effects().push(Effect::Job(JobEffect::ExtendPause(job)));
         }
         NO_TIMERS.0(node, memory, input);
     });

@@ -15,16 +15,19 @@ pub(super) struct Rule(pub(super) fn(&mut Turn<'_>, &mut bool, JobInput));
 impl OwnRule for Rule {
     type Memory = bool;
 
-    fn job_step(&self, node: &mut Turn<'_>, memory: &mut bool, input: JobInput) {
-        self.0(node, memory, input);
+    fn step(&self, node: &mut Turn<'_>, memory: &mut bool, input: Input) {
+        match input {
+            Input::Job(input) => self.0(node, memory, input),
+            input => node.built_in(input),
+        }
     }
 }
 
 pub(super) const PAUSE: &str = "atomic-valkey-pause-expires";
-const UNCHANGED: Rule = Rule(|node, _, input| node.built_in_job(input));
+const UNCHANGED: Rule = Rule(|node, _, input| node.built_in(Input::Job(input)));
 pub(super) const NO_TIMERS: Rule = Rule(|node, _, input| {
     if !matches!(input, JobInput::Timer { timer: JobTimer::Pause, .. }) {
-        node.built_in_job(input);
+        node.built_in(Input::Job(input));
     }
 });
 
@@ -63,13 +66,9 @@ fn a_timer_that_the_rule_keeps_starts_again() {
     let extension = Extension::new().rule(NO_TIMERS).always("armed", |cluster| {
         let mut source = cluster.nodes[0].state.clone();
         let (job, timer) = (source.jobs().iter().find(|job| job.pauses_writes())?.name, JobTimer::Pause);
-        source.job_step_promptly(
-            &Config::default(),
-            JobInput::Timer { job, timer },
-            &NoKeys,
-            &mut Effects::new(),
-        );
-        (source.take_job_effects() == [JobEffect::Arm { job, timer }]).then(|| "yes".into())
+        let mut out = Effects::new();
+        source.step(&Config::default(), Input::Job(JobInput::Timer { job, timer }), &NoKeys, &mut out);
+        out.of_jobs().eq([&JobEffect::Arm { job, timer }]).then(|| "yes".into())
     });
     let findings = check(PAUSE, &extension, 5_000);
     assert!(findings.violation("armed").is_some() && findings.violations.len() == 1, "{findings}");
@@ -78,7 +77,7 @@ fn a_timer_that_the_rule_keeps_starts_again() {
 #[test]
 fn the_pause_follows_the_stage_that_a_rule_sets() {
     let resumes_at_grant = Rule(|node, _, input| {
-        node.built_in_job(input);
+        node.built_in(Input::Job(input));
         let Some(job) = node.state().jobs().first().cloned() else { return };
         assert!(!node.set_stage(job.name, Stage::Handoff));
         assert!(job.forwards_writes() || !node.set_stage(job.name, Stage::Replicating));
@@ -95,7 +94,7 @@ fn each_breach_of_a_condition_about_jobs_is_a_violation() {
         ($input:pat) => {
             Rule(|node, _, input| {
                 if !matches!(input, $input) {
-                    node.built_in_job(input);
+                    node.built_in(Input::Job(input));
                 }
             })
         };
@@ -103,7 +102,7 @@ fn each_breach_of_a_condition_about_jobs_is_a_violation() {
     macro_rules! after {
         ($input:pat, |$node:ident, $memory:tt| $then:expr) => {
             Rule(|$node, $memory, input| {
-                $node.built_in_job(input.clone());
+                $node.built_in(Input::Job(input.clone()));
                 if let $input = input {
                     $then;
                 }
@@ -123,14 +122,14 @@ fn each_breach_of_a_condition_about_jobs_is_a_violation() {
         (
             PAUSE,
             "an effect for jobs",
-            after!(Proceed(_), |node, _| node.job_effects().push(JobEffect::PauseWrites(false))),
+            after!(Proceed(_), |node, _| node.effects().push(Effect::Job(JobEffect::PauseWrites(false)))),
         ),
         (handover, "keeps a call", keeps!(Called { .. })),
         (
             handover,
             "has not arrived",
             after!(Received { job, .. }, |node, _| node
-                .built_in_job(Called { from: node.state().me(), call: Call::Confirmed(job) })),
+                .built_in(Input::Job(Called { from: node.state().me(), call: Call::Confirmed(job) }))),
         ),
         (
             handover,
@@ -153,7 +152,7 @@ fn a_variant_that_loses_keys_outside_of_a_record_does_not_pass() {
     macro_rules! during {
         ($stage:ident, |$node:ident, $job:pat_param| $then:expr) => {
             Rule(|$node, _, input| {
-                $node.built_in_job(input);
+                $node.built_in(Input::Job(input));
                 if let Some($job) = $node.state().jobs().iter().find(|it| it.stage == Stage::$stage).cloned()
                 {
                     $then;
@@ -164,11 +163,15 @@ fn a_variant_that_loses_keys_outside_of_a_record_does_not_pass() {
     for (role, rule) in [
         (
             "source",
-            during!(WaitingToSnapshot, |node, job| node.job_effects().push(JobEffect::DeleteKeys(job.slots))),
+            during!(WaitingToSnapshot, |node, job| node
+                .effects()
+                .push(Effect::Job(JobEffect::DeleteKeys(job.slots)))),
         ),
         (
             "target",
-            during!(CatchingUp, |node, job| node.job_effects().push(JobEffect::DeleteKeys(job.slots))),
+            during!(CatchingUp, |node, job| node
+                .effects()
+                .push(Effect::Job(JobEffect::DeleteKeys(job.slots)))),
         ),
         ("source", during!(Frozen, |node, _| node.effects().push(Effect::DropKeys(Slot::new(0))))),
         ("source", during!(Replicating, |node, job| node.set_owner(Slot::new(1), job.peer))),
@@ -186,7 +189,7 @@ fn a_variant_that_loses_keys_outside_of_a_record_does_not_pass() {
 #[test]
 fn the_search_of_a_role_finds_a_source_that_stops_forwarding_writes() {
     let rule = Rule(|node, _, input| {
-        node.built_in_job(input);
+        node.built_in(Input::Job(input));
         if let Some(job) = node.state().jobs().iter().find(|it| it.stage == Stage::Enlisting).cloned() {
             node.set_stage(job.name, Stage::Establishing);
         }
@@ -198,10 +201,10 @@ fn the_search_of_a_role_finds_a_source_that_stops_forwarding_writes() {
 #[test]
 fn the_search_of_a_role_refuses_a_source_whose_snapshot_it_has_not_seen() {
     let rule = Rule(|node, _, input| {
-        node.built_in_job(input);
+        node.built_in(Input::Job(input));
         if let Some(job) = node.state().jobs().iter().find(|it| it.stage == Stage::WaitingToSnapshot).cloned()
         {
-            node.built_in_job(JobInput::Proceed(job.name));
+            node.built_in(Input::Job(JobInput::Proceed(job.name)));
         }
     });
     let broken = RoleSearch::all()[0].with_disturbances(0).run_with_rule(rule).expect_err("no step sends it");
@@ -214,10 +217,10 @@ fn the_search_of_a_role_refuses_a_rule_that_it_cannot_judge() {
         if matches!(input, JobInput::Received { message: Message::RequestPause, .. }) {
             node.send_own(node.state().peers()[0].id, b"soon");
         }
-        node.built_in_job(input);
+        node.built_in(Input::Job(input));
     });
     let gives_slots_away = Rule(|node, _, input| {
-        node.built_in_job(input);
+        node.built_in(Input::Job(input));
         if let Some(job) = node.state().jobs().first().cloned()
             && let Some(peer) = job.peer
         {

@@ -209,7 +209,7 @@ fn each_breach_of_a_condition_is_a_violation() {
             Rule(|node, _, input| {
                 node.built_in(input);
                 let slots = node.state().myself().slots.clone();
-                node.job_effects().push(slotproof_model::migration::JobEffect::DeleteKeys(slots));
+                node.effects().push(Effect::Job(slotproof_model::migration::JobEffect::DeleteKeys(slots)));
             }),
         ),
         (

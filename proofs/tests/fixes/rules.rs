@@ -65,22 +65,12 @@ impl OwnRule for Rule {
     type Memory = ();
 
     fn step(&self, node: &mut Turn<'_>, (): &mut (), input: Input) {
-        match self {
-            Self::OfBus(rule) => rule(node, input),
-            Self::OfJobs(_) => node.built_in(input),
-            Self::AfterEach(rule) => {
+        match (self, input) {
+            (Self::OfJobs(rule), Input::Job(input)) => rule(node, input),
+            (Self::OfJobs(_), input) | (Self::OfBus(_), input @ Input::Job(_)) => node.built_in(input),
+            (Self::OfBus(rule), input) => rule(node, input),
+            (Self::AfterEach(rule), input) => {
                 node.built_in(input);
-                rule(node);
-            }
-        }
-    }
-
-    fn job_step(&self, node: &mut Turn<'_>, (): &mut (), input: JobInput) {
-        match self {
-            Self::OfJobs(rule) => rule(node, input),
-            Self::OfBus(_) => node.built_in_job(input),
-            Self::AfterEach(rule) => {
-                node.built_in_job(input);
                 rule(node);
             }
         }
@@ -95,7 +85,7 @@ fn no_cancel_after_grant(node: &mut Turn<'_>, input: JobInput) {
     {
         node.effects().push(Effect::Reply(Reply::Error("The slots are granted already".into())));
     } else {
-        node.built_in_job(input);
+        node.built_in(Input::Job(input));
     }
 }
 
@@ -103,27 +93,29 @@ fn one_direction(node: &mut Turn<'_>, input: JobInput) {
     let is = |role| node.state().jobs().iter().any(|job| job.role == role);
     match input {
         JobInput::Opened(_) if is(Role::Source) => {
-            node.job_effects().push(JobEffect::Refuse("Slot export in progress.".into()));
+            node.effects().push(Effect::Job(JobEffect::Refuse("Slot export in progress.".into())));
         }
         JobInput::Command { command: JobCommand::MigrateSlots(_), .. } if is(Role::Target) => {
             node.effects().push(Effect::Reply(Reply::Error("Slot import in progress.".into())));
         }
-        _ => node.built_in_job(input),
+        _ => node.built_in(Input::Job(input)),
     }
 }
 
 /// The built-in rules refuse this import. The next one finds empty slots.
 fn import_deletes_stray_keys(node: &mut Turn<'_>, input: JobInput) {
-    node.built_in_job(input.clone());
+    node.built_in(Input::Job(input.clone()));
     if let JobInput::Opened(Message::Establish { slots, .. }) = input
-        && let Some(crash) = node.job_effects().iter_mut().find(|it| matches!(it, JobEffect::Abort(_)))
+        && let Some(crash) =
+            node.effects().iter_mut().find(|it| matches!(it, Effect::Job(JobEffect::Abort(_))))
     {
-        *crash = JobEffect::DeleteKeys(slots);
+        *crash = Effect::Job(JobEffect::DeleteKeys(slots));
     }
 }
 
 fn import_ends_in_pause(node: &mut Turn<'_>) {
-    node.job_effects().retain(|it| !matches!(it, JobEffect::Abort(text) if text.contains("isPausedActions")));
+    node.effects()
+        .retain(|it| !matches!(it, Effect::Job(JobEffect::Abort(text)) if text.contains("isPausedActions")));
 }
 
 fn failover_needs_data(node: &mut Turn<'_>, input: Input) {
@@ -277,10 +269,6 @@ impl OwnRule for GrantIsForNewClaim {
         for &job in &jobs {
             node.set_stage(job, Stage::Granted);
         }
-    }
-
-    fn job_step(&self, node: &mut Turn<'_>, got_at: &mut Self::Memory, input: JobInput) {
-        noting_new_slots(node, got_at, |node| node.built_in_job(input));
     }
 }
 

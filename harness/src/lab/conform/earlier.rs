@@ -6,6 +6,9 @@ use slotproof_node::trace::{Entry, Event, Record, frame_hash, release_of};
 /// The last format whose nodes may not know the greeting of a later release.
 pub(super) const BEFORE_GREETINGS: u32 = 16;
 
+/// The last format in which the effects for jobs are no part of the record of their step.
+pub(super) const JOBS_APART: u32 = 21;
+
 /// The format whose nodes have the hand-over without its repairs.
 const FIRST_HANDOVER: u32 = 18;
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use slotproof_model::migration::{Call, End, Handover, JobEffect, JobName, Outcome, Role, Stage};
-use slotproof_model::{Epoch, NodeId, NodeState, Slot};
+use slotproof_model::{Effects, Epoch, NodeId, NodeState, Slot};
 
 use super::Coverage;
 
@@ -74,8 +74,8 @@ pub(super) fn handing_over(node: &NodeState, slot: Slot) -> impl Iterator<Item =
 
 impl Coverage {
     /// Counts how jobs have ended, and what their ends have needed.
-    pub(super) fn job_effects(&mut self, effects: &[JobEffect]) {
-        for effect in effects {
+    pub(super) fn job_effects(&mut self, effects: &Effects) {
+        for effect in effects.of_jobs() {
             match effect {
                 JobEffect::Ended { job, end, .. } if job.role == Role::Source => self.note(match end {
                     End::Success => "job: an export succeeded",

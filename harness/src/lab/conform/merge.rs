@@ -13,7 +13,7 @@ use slotproof_model::check::properties::{
 };
 use slotproof_model::migration::JobInput;
 use slotproof_model::{Effect, Effects, Epoch, Input, NodeId, Note, Slot, SlotSet};
-use slotproof_node::trace::{Entry, Event, JobEvent, Record, TraceError, TraceReader};
+use slotproof_node::trace::{Entry, Event, Record, TraceError, TraceReader};
 
 use super::deletion::Deletion;
 use super::jobs::Jobs;
@@ -57,17 +57,12 @@ type Queue = BTreeSet<(u64, usize)>;
 
 const NEVER_SENT: &str = "a frame was received that its peer never sent";
 
-/// A record that waits for its turn.
-enum Next {
-    Bus(Record),
-    Job(u64, JobEvent),
-}
-
 /// A trace that is being merged.
 struct TraceCursor {
     replay: Replay,
     reader: TraceReader<BufReader<File>>,
-    next: Option<Next>,
+    /// The record that waits for its turn.
+    next: Option<Record>,
     /// The record after `next`, if it had to be read early.
     ahead: Option<Result<Entry, TraceError>>,
     /// The time of the wall clock at which the stamps of the trace start, in microseconds.
@@ -136,8 +131,7 @@ impl TraceCursor {
     fn advance(&mut self) -> Result<(), Box<Difference>> {
         self.next = loop {
             match self.read() {
-                Some(Ok(Entry::Bus(record))) => break Some(Next::Bus(record)),
-                Some(Ok(Entry::Job(at_us, event))) => break Some(Next::Job(at_us, event)),
+                Some(Ok(Entry::Bus(record))) => break Some(record),
                 // No other trace depends on these, so they need not wait for their turn.
                 Some(Ok(Entry::Shard(_, event))) => self.replay.take_shard(event)?,
                 Some(Ok(_)) => return Err(self.replay.difference("a record of an unknown kind", None, None)),
@@ -155,10 +149,7 @@ impl TraceCursor {
     }
 
     fn time(&self) -> u64 {
-        match self.next {
-            Some(Next::Bus(Record { at_us, .. }) | Next::Job(at_us, _)) => self.wall_us.saturating_add(at_us),
-            None => u64::MAX,
-        }
+        self.next.as_ref().map_or(u64::MAX, |record| self.wall_us.saturating_add(record.at_us))
     }
 }
 
@@ -231,7 +222,7 @@ fn next_lane(lanes: &[TraceCursor], queue: &Queue, sent: &Sent) -> Result<Option
 
 /// Returns the frame that a trace receives next, if its sender has yet to send it.
 fn awaited(lanes: &[TraceCursor], at: usize, sent: &Sent) -> Option<Frame> {
-    let Some(Next::Bus(Record { what: Event::Received { from, frame, .. }, .. })) = lanes[at].next else {
+    let Some(Record { what: Event::Received { from, frame, .. }, .. }) = lanes[at].next else {
         return None;
     };
     let is_there = sent.get(&(from, frame)).is_some_and(|n| *n > 0);
@@ -254,19 +245,15 @@ fn take(
 ) -> Result<(), Box<Difference>> {
     let lane = &mut lanes[at];
     let now = lane.time();
-    let Some(next) = lane.next.take() else { return Ok(()) };
+    let Some(record) = lane.next.take() else { return Ok(()) };
     lane.last_us = now;
     let received = lane.received.take();
-    let record = match next {
-        Next::Bus(record) => record,
-        Next::Job(_, event) => {
-            if let (Some(call), JobEvent::Step { input: JobInput::Called { .. }, .. }) = (received, &event) {
-                // A call that was sent once may arrive any number of times.
-                *sent.entry(call).or_default() += 1;
-            }
-            return take_job(lane, &event, jobs, report);
-        }
-    };
+    if let (Some(call), Event::Step { input: Input::Job(JobInput::Called { .. }), .. }) =
+        (received, &record.what)
+    {
+        // A call that was sent once may arrive any number of times.
+        *sent.entry(call).or_default() += 1;
+    }
     if let Event::NodeTimeout(ms) = &record.what {
         lane.timeout(*ms);
     }
@@ -274,6 +261,13 @@ fn take(
     // A step that only renews a report changes no state.
     lane.reported.extend(lane.replay.renewed.drain(..).map(|report| (report, now)));
     match replayed {
+        Replayed::Step(input, out) if matches!(*input, Input::Job(_)) => {
+            if let Some(text) = s4_epoch_monotone(&node_step(lane, &input, &out)) {
+                let (name, step) = (lane.replay.name(), lane.replay.steps());
+                report.violations.push(format!("{name}, step {step}: {}: {text}", failure_in_words("S4")));
+            }
+            look_at_jobs(lane, jobs, report);
+        }
         Replayed::Step(input, out) => {
             let asks = s5_applies(&node_step(&lanes[at], &input, &out));
             let voters = if asks { voters(lanes, at, now) } else { BTreeSet::new() };
@@ -319,25 +313,6 @@ fn take(
         Replayed::Quiet | Replayed::Nothing => {}
     }
     lanes[at].advance()
-}
-
-/// Replays a record about jobs, and checks S4 for a step.
-fn take_job(
-    lane: &mut TraceCursor,
-    event: &JobEvent,
-    jobs: &mut Jobs,
-    report: &mut Report,
-) -> Result<(), Box<Difference>> {
-    let replay = &mut lane.replay;
-    if let Some(effects) = &replay.take_job(event)? {
-        let (name, config, before, after) = (replay.name(), replay.config(), replay.before(), replay.state());
-        let step = NodeStep { name, config, before, input: None, after, effects };
-        let violation = s4_epoch_monotone(&step)
-            .map(|text| format!("{name}, step {}: {}: {text}", replay.steps(), failure_in_words("S4")));
-        report.violations.extend(violation);
-        look_at_jobs(lane, jobs, report);
-    }
-    lane.advance()
 }
 
 /// Ends the examination of a step that has changed the state.

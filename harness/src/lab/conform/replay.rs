@@ -8,7 +8,7 @@ use slotproof_model::migration::{JobEffect, JobInput};
 use slotproof_model::{
     Body, Config, Effect, Effects, Input, Keyspace, NodeId, NodeState, Slot, Timer, views, wire,
 };
-use slotproof_node::trace::{Answer, Beginning, Event, JobEvent, Record, ShardEvent, frame_hash};
+use slotproof_node::trace::{Answer, Beginning, Event, Record, ShardEvent, frame_hash};
 
 use super::coverage::Coverage;
 use super::shard::{self, Mismatch, Shard};
@@ -19,7 +19,7 @@ pub(crate) struct Replay {
     name: String,
     /// The format of the trace.
     pub(super) version: u32,
-    /// The failure reports that the last step of the bus has added or renewed, by subject and reporter.
+    /// The failure reports that the last step has added or renewed, by subject and reporter.
     pub(super) renewed: Vec<(NodeId, NodeId)>,
     config: Config,
     state: NodeState,
@@ -51,7 +51,7 @@ enum Duty {
     Sync,
     Send(Box<slotproof_model::Message>),
     Drop(Slot),
-    /// Take these effects of jobs.
+    /// Take these effects of jobs. Only the formats up to [`earlier::JOBS_APART`] record that.
     Jobs(Vec<JobEffect>),
 }
 
@@ -61,13 +61,6 @@ struct Told<'a> {
     unsaved: Option<Box<str>>,
     effects: &'a [u8],
     digest: u64,
-}
-
-/// The input of a step of either kind.
-#[derive(Clone, Copy)]
-enum Cause<'a> {
-    Bus(&'a Input),
-    Job(&'a JobInput),
 }
 
 /// What one record of a trace contained.
@@ -188,7 +181,7 @@ impl Replay {
         self.difference(problem, model, trace)
     }
 
-    /// Replays the next record, if it is one about the bus.
+    /// Replays the next record, unless it is one about the shard.
     pub(crate) fn take(&mut self, record: Record) -> Result<Replayed, Box<Difference>> {
         self.record += 1;
         if self.ended {
@@ -196,7 +189,7 @@ impl Replay {
         }
         match record.what {
             Event::Step { input, answers, unsaved, effects, digest } => {
-                self.bus_step(input, Told { answers: &answers, unsaved, effects: &effects, digest })
+                self.take_step(input, Told { answers: &answers, unsaved, effects: &effects, digest })
             }
             Event::Sent { frame, stamps, .. } => match self.duty()? {
                 Some(Duty::Send(message)) => self.sent(*message, frame, &stamps),
@@ -262,6 +255,7 @@ impl Replay {
                 self.config = *config;
                 Ok(Replayed::Nothing)
             }
+            Event::JobEffects(taken) => self.job_effects_taken(&taken).map(|()| Replayed::Nothing),
             Event::NodeTimeout(_) => Ok(Replayed::Nothing),
             Event::End => {
                 self.nothing_left()?;
@@ -271,52 +265,16 @@ impl Replay {
         }
     }
 
-    /// Replays the next record, if it is one about the jobs. Returns the ordinary effects of a step that
-    /// has changed the state.
-    pub(crate) fn take_job(&mut self, event: &JobEvent) -> Result<Option<Effects>, Box<Difference>> {
-        self.record += 1;
-        match event {
-            _ if self.ended => {
-                Err(self.difference("a record behind the end", None, Some(format!("{event:?}"))))
+    fn job_effects_taken(&mut self, taken: &[JobEffect]) -> Result<(), Box<Difference>> {
+        let trace = Some(format!("{taken:?}"));
+        match self.duties.pop_front() {
+            Some(Duty::Jobs(asked)) if asked == taken => Ok(()),
+            Some(Duty::Jobs(asked)) => {
+                Err(self.difference("the effects of jobs differ", Some(format!("{asked:?}")), trace))
             }
-            JobEvent::Step { input, answers, unsaved, effects, digest } => {
-                self.nothing_left()?;
-                self.steps += 1;
-                let is_call =
-                    matches!(input, JobInput::Called { .. } | JobInput::View(views::Input::Called(..)));
-                if self.arrived.take().is_some() != is_call {
-                    let problem = match is_call {
-                        true => "the step takes a call that did not arrive",
-                        false => "a frame arrived, and the step takes something else",
-                    };
-                    return Err(self.difference(problem, None, Some(format!("{input:?}"))));
-                }
-                let told = Told { answers, unsaved: unsaved.clone(), effects, digest: *digest };
-                let (out, moved) = self.step(Cause::Job(input), told)?;
-                Ok(moved.then_some(out))
+            _ => {
+                Err(self.difference("the shell took effects of jobs, and that was not its turn", None, trace))
             }
-            JobEvent::Effects(taken) => {
-                let Some(Duty::Jobs(asked)) = self.duties.pop_front() else {
-                    let problem = "the shell took effects of jobs, and that was not its turn";
-                    return Err(self.difference(problem, None, Some(format!("{taken:?}"))));
-                };
-                if asked != *taken {
-                    let (model, trace) = (format!("{asked:?}"), format!("{taken:?}"));
-                    return Err(self.difference("the effects of jobs differ", Some(model), Some(trace)));
-                }
-                for effect in taken {
-                    let body = match effect {
-                        JobEffect::Call { call, .. } => call.body(),
-                        JobEffect::View(views::Effect::Call(_, call)) => call.body(),
-                        _ => continue,
-                    };
-                    let header = self.state.header(&self.config);
-                    self.duties.push_back(Duty::Send(Box::new(slotproof_model::Message { header, body })));
-                }
-                self.coverage.job_effects(taken);
-                Ok(None)
-            }
-            _ => Err(self.difference("a record of an unknown kind", None, None)),
         }
     }
 
@@ -341,34 +299,19 @@ impl Replay {
         }
     }
 
-    fn bus_step(&mut self, input: Input, told: Told<'_>) -> Result<Replayed, Box<Difference>> {
+    fn take_step(&mut self, input: Input, told: Told<'_>) -> Result<Replayed, Box<Difference>> {
         self.nothing_left()?;
         self.steps += 1;
-        if let Some(Err(it)) = self.shard.as_mut().map(|shard| shard.before_step(&input, &self.state)) {
-            return Err(self.mismatch(it));
+        let is_of_bus = !matches!(input, Input::Job(_));
+        if let Some(shard) = self.shard.as_mut().filter(|_| is_of_bus) {
+            shard.before_step(&input, &self.state).map_err(|it| self.mismatch(it))?;
         }
-        if let Some(frame) = self.arrived.take() {
-            let Input::Receive { message, .. } = &input else {
-                return Err(self.difference(
-                    "a frame arrived, and the step takes something else",
-                    None,
-                    Some(format!("{input:?}")),
-                ));
-            };
-            // A frame of another program may contain fields that a message does not keep, so a
-            // different hash is no error.
-            if hash_of(message, &mut self.frame) != frame {
-                self.coverage.note("frame that this codec would write otherwise");
-            }
-        } else if matches!(input, Input::Receive { .. }) {
-            return Err(self.difference(
-                "the step takes a message that did not arrive",
-                None,
-                Some(format!("{input:?}")),
-            ));
+        self.take_frame(&input)?;
+        let (out, moved) = self.step(&input, told)?;
+        self.coverage.job_effects(&out);
+        if is_of_bus {
+            self.coverage.step(&input, &out, &self.before, &self.state, moved);
         }
-        let (out, moved) = self.step(Cause::Bus(&input), told)?;
-        self.coverage.step(&input, &out, &self.before, &self.state, moved);
         let report = |effect: &Effect| match effect {
             Effect::Arm { timer: Timer::ReportExpires { subject, reporter }, .. } => {
                 Some((*subject, *reporter))
@@ -379,31 +322,42 @@ impl Replay {
         Ok(if moved { Replayed::Step(Box::new(input), out) } else { Replayed::Quiet })
     }
 
+    /// Checks that a step takes the frame that has arrived, and no frame otherwise.
+    fn take_frame(&mut self, input: &Input) -> Result<(), Box<Difference>> {
+        let is_call =
+            matches!(input, Input::Job(JobInput::Called { .. } | JobInput::View(views::Input::Called(..))));
+        let problem = match (self.arrived.take(), input) {
+            (Some(frame), Input::Receive { message, .. }) => {
+                // A frame of another program may contain fields that a message does not keep, so a
+                // different hash is no error.
+                if hash_of(message, &mut self.frame) != frame {
+                    self.coverage.note("frame that this codec would write otherwise");
+                }
+                return Ok(());
+            }
+            (Some(_), _) if !is_call => "a frame arrived, and the step takes something else",
+            (None, Input::Receive { .. }) => "the step takes a message that did not arrive",
+            (None, _) if is_call => "the step takes a call that did not arrive",
+            _ => return Ok(()),
+        };
+        Err(self.difference(problem, None, Some(format!("{input:?}"))))
+    }
+
     /// Takes a step, and compares its result. Returns its effects, and whether it has changed the state.
-    fn step(&mut self, cause: Cause<'_>, told: Told<'_>) -> Result<(Effects, bool), Box<Difference>> {
+    fn step(&mut self, input: &Input, told: Told<'_>) -> Result<(Effects, bool), Box<Difference>> {
         let Told { answers, unsaved, effects, digest } = told;
         let keys = Recorded { answers, next: RefCell::new(Asked { at: 0, other: None }) };
         let mut out = Effects::new();
-        let of_spec = match cause {
-            Cause::Bus(input) => spec::Cause::Bus(input),
-            Cause::Job(input) => spec::Cause::Job(input),
-        };
-        let before = of_spec.may_concern(&self.state, &self.config).then(|| self.state.clone());
+        let cause = spec::Cause::Input(input);
+        let before = cause.may_concern(&self.state, &self.config).then(|| self.state.clone());
         let mut tried = false;
         let save = |_: &NodeState, _| {
             tried = true;
             unsaved.clone().map_or(Ok(()), Err)
         };
-        match cause {
-            Cause::Bus(input) => {
-                self.state.step_and_save(&self.config, input.clone(), &keys, &mut out, save);
-                if self.version == format_3::VERSION {
-                    format_3::as_recorded(&self.config, input, &mut out);
-                }
-            }
-            Cause::Job(input) => {
-                self.state.job_step_and_save(&self.config, input.clone(), &keys, &mut out, save)
-            }
+        self.state.step_and_save(&self.config, input.clone(), &keys, &mut out, save);
+        if self.version == format_3::VERSION {
+            format_3::as_recorded(&self.config, input, &mut out);
         }
         if unsaved.is_some() && !tried {
             return Err(self.difference(
@@ -430,56 +384,65 @@ impl Replay {
             let told = format!("{:?}", &answers[asked.at..]);
             return Err(self.difference("the model asks the keyspace less", None, Some(told)));
         }
+        let apart = if self.version <= earlier::JOBS_APART { out.of_jobs().count() } else { 0 };
+        let (recorded, apart) = out.0.split_at(out.0.len() - apart);
         self.encoded.clear();
-        postcard::to_extend(&out.0, &mut self.encoded)
+        postcard::to_extend(recorded, &mut self.encoded)
             .map_err(|e| self.difference(e.to_string(), None, None))?;
         if self.encoded != effects {
-            return Err(self.other_effects(&out, effects, cause));
+            return Err(self.other_effects(recorded, effects, input));
         }
         let now = self.state.digest_of_format(self.version);
         if now != digest {
             let (model, trace) =
                 (format!("digest {now:016x}, {:?}", self.state), format!("digest {digest:016x}"));
             return Err(self.difference(
-                format!("the state after {} differs", brief(cause)),
+                format!("the state after {} differs", brief(input)),
                 Some(model),
                 Some(trace),
             ));
         }
-        for effect in &out.0 {
-            match effect {
-                Effect::Persist { fsync } => {
-                    self.duties.push_back(Duty::Write);
-                    if *fsync {
-                        self.duties.push_back(Duty::Sync);
-                    }
-                }
-                Effect::Send { message, .. } => self.duties.push_back(Duty::Send(message.clone())),
-                Effect::DropKeys(slot) => self.duties.push_back(Duty::Drop(*slot)),
-                _ => {}
-            }
+        self.note_duties(recorded);
+        if !apart.is_empty() {
+            self.duties.push_back(Duty::Jobs(out.of_jobs().cloned().collect()));
+            self.note_duties(apart);
         }
-        let of_jobs = self.state.take_job_effects();
         if let Some(before) = before {
             let with_keys: Vec<Slot> = answers
                 .iter()
                 .filter_map(|it| if let Answer::InSlot(slot, 1..) = it { Some(*slot) } else { None })
                 .collect();
-            let step = spec::RealStep::new(&self.config, of_spec, [&before, &self.state], &out.0, &of_jobs);
+            let step = spec::RealStep::new(&self.config, cause, [&before, &self.state], &out.0);
             spec::check_step(&step, &with_keys).map_err(|why| {
                 let problem = "the step leaves the specification of the hand-over (S20)";
-                self.difference(problem, Some(why.replace('\n', " ")), Some(brief(cause)))
+                self.difference(problem, Some(why.replace('\n', " ")), Some(brief(input)))
             })?;
             if before.handovers() != self.state.handovers() {
                 self.coverage.note("hand-over: a change of a record refined the specification");
             }
         }
-        if !of_jobs.is_empty() {
-            self.duties.push_back(Duty::Jobs(of_jobs));
-        }
         let moved = now != self.digest;
         self.digest = now;
         Ok((out, moved))
+    }
+
+    fn note_duties(&mut self, effects: &[Effect]) {
+        let call = |body| {
+            Duty::Send(Box::new(slotproof_model::Message { header: self.state.header(&self.config), body }))
+        };
+        for effect in effects {
+            self.duties.push_back(match effect {
+                Effect::Persist { .. } => Duty::Write,
+                Effect::Send { message, .. } => Duty::Send(message.clone()),
+                Effect::DropKeys(slot) => Duty::Drop(*slot),
+                Effect::Job(JobEffect::Call { call: it, .. }) => call(it.body()),
+                Effect::Job(JobEffect::View(views::Effect::Call(_, it))) => call(it.body()),
+                _ => continue,
+            });
+            if *effect == (Effect::Persist { fsync: true }) {
+                self.duties.push_back(Duty::Sync);
+            }
+        }
     }
 
     /// Forgets the state before the last step. The caller calls this after it has examined a step
@@ -488,21 +451,17 @@ impl Replay {
         self.before.clone_from(&self.state);
     }
 
-    fn other_effects(&self, out: &Effects, effects: &[u8], cause: Cause<'_>) -> Box<Difference> {
-        let after = brief(cause);
+    fn other_effects(&self, out: &[Effect], effects: &[u8], input: &Input) -> Box<Difference> {
+        let after = brief(input);
         match postcard::from_bytes::<Vec<Effect>>(effects) {
             Err(e) => self.difference(format!("the effects of {after} can't be read: {e}"), None, None),
             Ok(theirs) => {
-                let at = out
-                    .0
-                    .iter()
-                    .zip(&theirs)
-                    .position(|(a, b)| a != b)
-                    .unwrap_or(out.0.len().min(theirs.len()));
+                let at =
+                    out.iter().zip(&theirs).position(|(a, b)| a != b).unwrap_or(out.len().min(theirs.len()));
                 let show =
                     |list: &[Effect]| list.get(at).map_or("nothing more".to_string(), |e| format!("{e:?}"));
                 let problem = format!("effect {} of {after} differs", at + 1);
-                self.difference(problem, Some(show(&out.0)), Some(show(&theirs)))
+                self.difference(problem, Some(show(out)), Some(show(&theirs)))
             }
         }
     }
@@ -549,17 +508,17 @@ fn hash_of(message: &slotproof_model::Message, frame: &mut Vec<u8>) -> u64 {
 }
 
 /// Describes an input in a few words.
-fn brief(cause: Cause<'_>) -> String {
-    match cause {
-        Cause::Bus(Input::Receive { message, .. }) => {
+fn brief(input: &Input) -> String {
+    match input {
+        Input::Receive { message, .. } => {
             let kind = match &message.body {
                 Body::Heartbeat { kind, .. } => format!("{kind:?}"),
                 other => format!("{other:?}"),
             };
             format!("a message ({kind}) from {}", message.header.sender.short())
         }
-        Cause::Bus(other) => format!("{other:?}"),
-        Cause::Job(input) => format!("{input:?}"),
+        Input::Job(input) => format!("{input:?}"),
+        other => format!("{other:?}"),
     }
 }
 

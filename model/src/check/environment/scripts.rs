@@ -1,17 +1,16 @@
 //! What the scripts of an operator mean: when a line can be executed, and where the operator goes
 //! after it, after a refusal and after its death. A MOVE sends one [`Migrate`] for each key.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use super::clients::{Serving, WRITE};
 use super::host::Keys;
 use crate::check::scenario::{OperatorSpec, Refusal, Scenario, ScenarioError, ScriptStep};
 use crate::config::Config;
 use crate::migrate::{AfterFailure, AfterReply, Failure, SourceClaim, Transfer};
-use crate::migration::JobCommand;
 use crate::route::{RequestKind, Route};
 use crate::shard::confirmation::may_migrate;
-use crate::types::id::{Epoch, NodeId};
+use crate::types::id::Epoch;
 use crate::types::slot::Slot;
 
 /// What an operator does next.
@@ -71,8 +70,6 @@ pub(crate) enum Turn {
 pub(crate) struct Scripts {
     /// The scripts, one behind the other. `None` ends each of them.
     pub(crate) lines: Vec<Option<ScriptStep>>,
-    /// The commands of the lines that start or cancel a job.
-    pub(crate) jobs: BTreeMap<usize, JobCommand>,
     /// The waits with `settle`, and the moves with JOURNAL.
     pub(crate) guarded: BTreeSet<usize>,
     /// The lines with DROP.
@@ -85,35 +82,20 @@ pub(crate) struct Scripts {
 }
 
 impl Scripts {
-    pub(crate) fn read(
-        scenario: &Scenario,
-        spec: &OperatorSpec,
-        id: fn(usize) -> NodeId,
-    ) -> Result<Self, ScenarioError> {
-        let (mut lines, mut starts, mut jobs) = (Vec::new(), Vec::new(), BTreeMap::new());
+    pub(crate) fn read(scenario: &Scenario, spec: &OperatorSpec) -> Result<Self, ScenarioError> {
+        let (mut lines, mut starts) = (Vec::new(), Vec::new());
         let (mut guarded, mut drops) = (BTreeSet::new(), BTreeSet::new());
         for script in [&spec.script].into_iter().chain(&spec.resume).chain(&spec.recover) {
             starts.push(lines.len());
             for (step, text) in scenario.script(script)?.into_iter().zip(script) {
                 guarded.extend(step.is_guarded(text).then_some(lines.len()));
                 drops.extend(step.drops(text).then_some(lines.len()));
-                if let (ScriptStep::Command { text, .. }, true) = (&step, step.is_job_command()) {
-                    jobs.insert(lines.len(), scenario.job_command(text, id)?);
-                }
                 lines.push(Some(step));
             }
             lines.push(None);
         }
         let recoveries = starts.split_off(1 + spec.resume.len());
-        Ok(Self {
-            lines,
-            jobs,
-            guarded,
-            drops,
-            goes_on: spec.goes_on,
-            resumes: starts.split_off(1),
-            recoveries,
-        })
+        Ok(Self { lines, guarded, drops, goes_on: spec.goes_on, resumes: starts.split_off(1), recoveries })
     }
 
     /// Returns the place of an operator that comes to a line. At the end of a script it is done.

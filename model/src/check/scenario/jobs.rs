@@ -2,9 +2,8 @@
 //! is a *world with jobs*: its replicas read ordered streams, and its writes have a budget.
 
 use super::{FaultKind, Options, Refusal, Scenario, ScenarioError, ScriptStep};
-use crate::input::Input;
-use crate::migration::{Export, JobCommand};
-use crate::types::id::NodeId;
+use crate::input::{Dice, Input};
+use crate::migration::{Export, JobCommand, JobInput};
 use crate::types::slot::{Slot, SlotSet};
 
 /// The commands of atomic migrations, each with its form.
@@ -14,14 +13,10 @@ pub(super) const JOB_COMMANDS: [(&str, &str); 3] = [
     ("MIGRATION", "MIGRATION IMPORT FIRST LAST... or MIGRATION CANCEL ALL"),
 ];
 
-/// Stands in a [`ScriptStep::Command`] for a command that is no [`Input`]. A world reads its text.
-pub(super) const PLACEHOLDER: Input = Input::BeforeSleep;
-
 impl ScriptStep {
     /// Whether the step starts or cancels an atomic migration.
     pub fn is_job_command(&self) -> bool {
-        matches!(self, Self::Command { input, .. } if *input == PLACEHOLDER)
-            && self.process_command().is_none()
+        matches!(self, Self::Command { input: Input::Job(_), .. })
     }
 }
 
@@ -54,12 +49,11 @@ impl Scenario {
         text: &str,
         refusal: Refusal,
     ) -> Result<ScriptStep, ScenarioError> {
+        let command = self.job_command(text)?;
         // A server wants the word ALL.
-        let text = match self.job_command(text, |_| NodeId::from_seed(0))? {
-            JobCommand::Cancel(None) => "MIGRATION CANCEL ALL",
-            _ => text,
-        };
-        Ok(ScriptStep::Command { at, input: PLACEHOLDER, text: text.into(), refusal })
+        let text = if command == JobCommand::Cancel(None) { "MIGRATION CANCEL ALL" } else { text };
+        let input = Input::Job(JobInput::Command { command, dice: Dice::Least });
+        Ok(ScriptStep::Command { at, input, text: text.into(), refusal })
     }
 
     /// Reads `A -> B: MOVE 1 2 ATOMIC` and `A -> B: CANCEL`, and returns `None` for other words. The
@@ -89,12 +83,8 @@ impl Scenario {
         Some(self.job_step(if is_redis { to } else { from }, &text, refusal))
     }
 
-    /// Reads the text of a command. `id` returns the protocol name of the node at a position.
-    pub(crate) fn job_command(
-        &self,
-        text: &str,
-        id: fn(usize) -> NodeId,
-    ) -> Result<JobCommand, ScenarioError> {
+    /// Reads the text of a command.
+    fn job_command(&self, text: &str) -> Result<JobCommand, ScenarioError> {
         let words: Vec<&str> = text.split_whitespace().collect();
         let form = JOB_COMMANDS.iter().find(|(name, _)| words.first().is_some_and(|word| is(word, name)));
         let wrong = || ScenarioError(format!("it reads {}", form.map_or("?", |(_, form)| form)));
@@ -108,7 +98,7 @@ impl Scenario {
                     let Some((ranges, [_, target, more @ ..])) = end.map(|end| tail.split_at(end)) else {
                         return Err(wrong());
                     };
-                    exports.push(Export::new(self.ranges(ranges, wrong)?, id(self.position(target)?)));
+                    exports.push(Export::new(self.ranges(ranges, wrong)?, self.id_of(target)?));
                     rest = more;
                 }
                 Ok(JobCommand::MigrateSlots(exports))

@@ -1,7 +1,7 @@
 //! Reads the scripts of operators. All lines are checked when the scenario is read, so a typing
 //! error does not look like a refusal by a node.
 
-use super::jobs::{JOB_COMMANDS, PLACEHOLDER};
+use super::jobs::JOB_COMMANDS;
 use super::{Scenario, ScenarioError, address_of, nearest};
 use crate::check::questions::Condition;
 use crate::input::{Dice, Input};
@@ -37,8 +37,7 @@ pub enum ScriptStep {
     Command {
         /// The position of the node that gets the command.
         at: usize,
-        /// The input that the node receives. It is a placeholder for STOP, SHUTDOWN and START, and if
-        /// [`ScriptStep::is_job_command`] holds.
+        /// The input that the node receives. It is a placeholder for STOP, SHUTDOWN and START.
         input: Input,
         /// The command as the script has it.
         text: String,
@@ -306,7 +305,7 @@ impl Scenario {
                 let end = if word == START { "" } else { ", without arguments" };
                 return wrong(format!("it reads {form}{end}"));
             }
-            return Ok(ScriptStep::Command { at, input: PLACEHOLDER, text, refusal });
+            return Ok(ScriptStep::Command { at, input: Input::BeforeSleep, text, refusal });
         }
         let text = what.to_string();
         if word == PUBLISH {
@@ -395,10 +394,15 @@ impl Scenario {
                 let (ip, port) = address_of(self.position(word)?);
                 args.extend([ip, port.to_string()]);
             } else {
-                args.push(crate::check::world::node_id(self.position(word)?).to_string());
+                args.push(self.id_of(word)?.to_string());
             }
         }
         Ok(args)
+    }
+
+    /// Returns the name that a node of this world has in the protocol.
+    pub(super) fn id_of(&self, name: &str) -> Result<NodeId, ScenarioError> {
+        self.position(name).map(crate::check::world::node_id)
     }
 
     /// Refuses a command whose arguments are wrong. [`Command::parse`] accepts some of these,

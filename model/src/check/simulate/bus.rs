@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::node::{Contact, Life};
-use super::run::{Cargo, Event, Run, Step};
+use super::run::{Cargo, Event, Run};
 use super::settings::{Micros, SECOND};
 use super::setup::Setup;
 use crate::compact::Gather;
@@ -220,7 +220,7 @@ impl Run<'_> {
                 }
                 if let Some(peer) = peer.map(|name| self.names.id(name)) {
                     let dice = self.nodes[at].random.dice();
-                    self.step(at, Step::Bus(Input::LinkUp { peer, dice }), Some(end));
+                    self.step(at, Input::LinkUp { peer, dice }, Some(end));
                 }
             }
             Packet::Frame(message) => {
@@ -243,7 +243,7 @@ impl Run<'_> {
         let (tied, sender) = (peer.map(|name| self.names.id(name)), message.header.sender);
         if let Some(call) = Call::from_body(&message.body) {
             if let (Ok(call), true) = (call, tied == Some(sender)) {
-                self.step(at, Step::Job(JobInput::Called { from: sender, call }), None);
+                self.input(at, Input::Job(JobInput::Called { from: sender, call }));
             }
             return;
         }
@@ -278,7 +278,7 @@ impl Run<'_> {
             node.contact_mut(name).clock.data_received = clock;
         }
         let dice = node.random.dice();
-        self.step(at, Step::Bus(Input::Receive { link, message, receipt, dice }), Some(end));
+        self.step(at, Input::Receive { link, message, receipt, dice }, Some(end));
         if let Some(name) = speaker.filter(|_| tied.is_none()) {
             self.connect(at, name);
         }

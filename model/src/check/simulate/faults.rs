@@ -2,7 +2,7 @@
 
 use super::host::host;
 use super::node::Life;
-use super::run::{Event, Run, Step};
+use super::run::{Event, Run};
 use super::settings::{MILLI, Micros};
 use crate::check::environment::methods::*;
 use crate::check::environment::replication::start::Exit;
@@ -213,7 +213,7 @@ impl Run<'_> {
         let node = &mut self.nodes[at];
         node.written.clone_from(&node.core);
         if !imports.is_empty() {
-            self.step(at, Step::Job(JobInput::Loaded(imports)), None);
+            self.input(at, Input::Job(JobInput::Loaded(imports)));
         }
         self.input(at, Input::Start);
         self.cron(at);

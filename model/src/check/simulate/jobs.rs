@@ -3,11 +3,12 @@
 use super::data::Followed;
 use super::host::host;
 use super::node::Life;
-use super::run::{Cargo, Event, Run, Step};
+use super::run::{Cargo, Event, Run};
 use super::settings::{Micros, SECOND};
 use crate::check::environment::connections::{Connection, EndState, Item};
 use crate::check::environment::methods::*;
 use crate::effect::To;
+use crate::input::Input;
 use crate::migration::{JobEffect, JobInput, JobTimer, Message};
 use crate::pace::{GRANTED_MS, Millis, PAUSE_MS};
 
@@ -59,7 +60,7 @@ impl Run<'_> {
             if let Some(input) =
                 self.nodes[at].core.jobs().iter().find_map(|job| host().end_of_wait(self, at, job))
             {
-                self.step(at, Step::Job(input), None);
+                self.input(at, Input::Job(input));
             }
         }
     }
@@ -180,7 +181,7 @@ impl Run<'_> {
                 return;
             };
             match input {
-                Some(input) => drop(self.step(at, Step::Job(input), None)),
+                Some(input) => drop(self.input(at, Input::Job(input))),
                 None => self.execute_for_jobs(at, Vec::new()),
             }
         }
@@ -192,7 +193,7 @@ impl Run<'_> {
         {
             self.nodes[at].job_timers.remove(&(job, timer));
             if self.nodes[at].core.job(&job).is_some_and(|job| job.runs(timer)) {
-                self.step(at, Step::Job(JobInput::Timer { job, timer }), None);
+                self.input(at, Input::Job(JobInput::Timer { job, timer }));
             }
         }
     }
@@ -222,7 +223,7 @@ impl Run<'_> {
         }
         // A time limit may close a record, and the files do not have that yet.
         for input in host().tidying(self, at).into_iter().chain(inputs).chain([JobInput::Repeat]) {
-            self.step(at, Step::Job(input), None);
+            self.input(at, Input::Job(input));
         }
     }
 }

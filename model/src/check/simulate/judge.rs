@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::faults::Kind;
 use super::host::host;
-use super::run::{Event, Run, Step};
+use super::run::{Event, Run};
 use super::settings::{Micros, SECOND};
 use crate::check::environment::methods::*;
 use crate::check::properties::{self as named, Cluster, KeyView, NodeStep, NodeView, Violation};
@@ -68,11 +68,11 @@ impl Judge {
 
 /// Returns as much of an input as the properties of steps read: the failure reports in it, and whether
 /// it is a FAIL message or the end of a report.
-pub(super) fn what_is_judged(step: &Step) -> Input {
+pub(super) fn what_is_judged(input: &Input) -> Input {
     let is_report = |entry: &&GossipEntry| entry.flags.any(Flags::PFAIL.with(Flags::FAIL));
-    match step {
-        Step::Bus(input @ Input::Timer(_)) => input.clone(),
-        Step::Bus(Input::Receive { link, message, dice, .. }) => {
+    match input {
+        Input::Timer(_) => input.clone(),
+        Input::Receive { link, message, dice, .. } => {
             let body = match &message.body {
                 Body::Fail(_) => message.body.clone(),
                 Body::Heartbeat { kind, gossip, .. } if gossip.iter().any(|entry| is_report(&entry)) => {

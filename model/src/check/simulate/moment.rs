@@ -8,6 +8,7 @@ use crate::check::environment::clients::Serving;
 use crate::check::environment::scripts::OperatorPhase as Phase;
 use crate::check::properties::Found;
 use crate::check::questions::{Condition, Fact, Moment, States, found_number};
+use crate::check::scenario::ScriptStep;
 use crate::route::RouteTable;
 use crate::shard::confirmation::Subject;
 use crate::state::NodeState;
@@ -56,8 +57,8 @@ impl<'r> Serving<Followed> for Simulation<'r> {
     }
 
     fn has_jobs_between(&self, run: &Run<'r>, at: usize, other: usize) -> bool {
-        let has_jobs = run.plan.operators.iter().any(|it| !it.scripts.jobs.is_empty());
-        has_jobs && run.nodes[at].shard != run.nodes[other].shard
+        let mut lines = run.plan.operators.iter().flat_map(|it| &it.scripts.lines).flatten();
+        run.nodes[at].shard != run.nodes[other].shard && lines.any(ScriptStep::is_job_command)
     }
 
     fn answers(&self, run: &Run<'r>, at: usize) -> bool {

@@ -7,7 +7,7 @@ use std::collections::btree_map::Entry;
 use super::data::Report;
 use super::host::host;
 use super::rebalance::Gate;
-use super::run::{Event, Run, Step};
+use super::run::{Event, Run};
 use super::settings::{MILLI, Micros};
 use crate::check::environment::methods::*;
 use crate::check::environment::replication::held::{Acknowledgements, Follower};
@@ -147,13 +147,16 @@ impl Run<'_> {
     }
 
     fn take_turn(&mut self, who: usize, line: usize) -> Attempt {
-        let Scripts { lines, jobs, .. } = &self.plan.operators[who].scripts;
+        let Scripts { lines, .. } = &self.plan.operators[who].scripts;
         let held = |at| self.operators.iter().filter_map(|it| it.transfer).filter(|it| it.0.to == at).count();
         match (host().turn(self, &lines[line], held), lines[line].as_ref()?) {
             (Turn::WaitIsOver, _) => Some((Outcome::Done, self.round_trip())),
-            (Turn::Command(at), _) if jobs.contains_key(&line) => {
-                let (command, dice) = (jobs[&line].clone(), self.nodes[at].random.dice());
-                self.order(who, at, Step::Job(JobInput::Command { command, dice }))
+            (
+                Turn::Command(at),
+                ScriptStep::Command { input: Input::Job(JobInput::Command { command, .. }), .. },
+            ) => {
+                let (command, dice) = (command.clone(), self.nodes[at].random.dice());
+                self.order(who, at, Input::Job(JobInput::Command { command, dice }))
             }
             (Turn::Command(at), ScriptStep::Command { input, .. }) => self.command(who, at, input.clone()),
             (Turn::Move(all), &ScriptStep::Move { from, to, slot, .. }) => {
@@ -209,7 +212,7 @@ impl Run<'_> {
                 self.tell_replicas(who, at, !host().holds_writes(self, at), Report::Slots(slots.into()))?;
             self.is_confirmed(at, subject, mark).then_some(())?;
         }
-        self.order(who, at, Step::Bus(input))
+        self.order(who, at, input)
     }
 
     /// Returns whether a command waits for the epochs of other masters. Its node sends each one PING.
@@ -260,10 +263,10 @@ impl Run<'_> {
         host().acknowledgements(self, at, mark.is_some(), is_refused, follower)
     }
 
-    fn order(&mut self, who: usize, at: usize, step: Step) -> Attempt {
+    fn order(&mut self, who: usize, at: usize, input: Input) -> Attempt {
         let told = self.chronicle.len();
         self.tell_cause(|run| run.line_in_words(who));
-        if let Some(Reply::Error(why)) = self.step(at, step, None) {
+        if let Some(Reply::Error(why)) = self.input(at, input) {
             self.chronicle.truncate(told);
             return self.refused(who, &why);
         }

@@ -7,7 +7,7 @@ use super::setup::Setup;
 use crate::check::random::Random;
 use crate::check::scenario::{Refusal, ScriptStep};
 use crate::input::{Dice, Input};
-use crate::migration::{Export, JobCommand};
+use crate::migration::{Export, JobCommand, JobInput};
 use crate::protocol::command::{Command, SetSlot};
 use crate::recipe::{self, Epochs, SlotMove, Wait};
 use crate::types::slot::{Slot, SlotSet};
@@ -77,8 +77,7 @@ fn add_job(operator: &mut Operator, setup: &Setup, (from, to): (usize, usize), s
         false => (from, JobCommand::MigrateSlots(vec![Export::new(set, target.id)])),
     };
     operator.awaits(Gate::ClaimWins(from, to));
-    operator.scripts.jobs.insert(operator.scripts.lines.len(), start);
-    operator.sends(at, Input::BeforeSleep, text);
+    operator.sends(at, Input::Job(JobInput::Command { command: start, dice: Dice::Least }), text);
     operator.awaits(Gate::Moved(from, to, slots[0]));
 }
 

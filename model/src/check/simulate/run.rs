@@ -24,7 +24,6 @@ use crate::check::environment::replication::Feed;
 use crate::check::random::Random;
 use crate::effect::{Effect, Effects, Reply};
 use crate::input::{Delay, Input, Receipt, Timer};
-use crate::migration::JobInput;
 use crate::pace::{CRON_MS, Millis};
 use crate::protocol::own_slots::OwnSlots;
 use crate::types::id::NodeId;
@@ -63,13 +62,6 @@ pub(super) enum Cargo {
         side: usize,
         closes: bool,
     },
-}
-
-/// An input of the core, by the function that takes it.
-pub(super) enum Step {
-    Bus(Input),
-    FromMaster(Input),
-    Job(JobInput),
 }
 
 pub(super) struct Run<'a> {
@@ -263,23 +255,18 @@ impl<'a> Run<'a> {
     }
 
     pub(super) fn input(&mut self, at: usize, input: Input) -> Option<Reply> {
-        self.step(at, Step::Bus(input), None)
+        self.step(at, input, None)
     }
 
     /// Lets a node take a step, judges it, and executes its effects. The input has come from `origin`.
-    pub(super) fn step(&mut self, at: usize, step: Step, origin: Option<End>) -> Option<Reply> {
-        let (judged, mut out) = (super::judge::what_is_judged(&step), Effects::new());
+    pub(super) fn step(&mut self, at: usize, input: Input, origin: Option<End>) -> Option<Reply> {
+        let (judged, mut out) = (super::judge::what_is_judged(&input), Effects::new());
         let Node { core, config, data, .. } = &mut self.nodes[at];
-        match step {
-            Step::Bus(input) => core.step(config, input, data, &mut out),
-            Step::FromMaster(input) => core.step_from_master(config, input, data, &mut out),
-            Step::Job(input) => core.job_step(config, input, data, &mut out),
-        }
-        let of_jobs = core.take_job_effects();
+        core.step(config, input, data, &mut out);
         self.meter.steps += 1;
         self.observe(at, &out);
         self.judge_step(at, Some(&judged), &out);
-        let reply = out.reply().cloned();
+        let (reply, of_jobs) = (out.reply().cloned(), out.of_jobs().cloned().collect());
         out.0.into_iter().for_each(|effect| self.execute(at, effect, origin));
         self.execute_for_jobs(at, of_jobs);
         reply
@@ -322,6 +309,8 @@ impl<'a> Run<'a> {
                 self.propagate(at, Report::Slots(slots));
             }
             Effect::StopWrites(stop) => node.writes_stopped = stop,
+            // These are executed together, because an assertion that fails ends them all.
+            Effect::Job(_) => {}
             Effect::Log(_) | Effect::StateChanged { .. } | Effect::Deliver { .. } | Effect::Reply(_) => {}
         }
     }

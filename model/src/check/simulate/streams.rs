@@ -4,7 +4,7 @@
 use super::data::Report;
 use super::faults::Kind;
 use super::host::host;
-use super::run::{Cargo, Run, Step};
+use super::run::{Cargo, Run};
 use super::settings::{MILLI, Micros};
 use crate::check::environment::methods::*;
 use crate::check::environment::replication::start::Exit;
@@ -146,6 +146,12 @@ impl Run<'_> {
         self.transits[at] = Some(transit);
     }
 
+    /// Gives a replica an input from the stream of its master, which only Valkey tells from a client's.
+    fn repeat_input(&mut self, at: usize, input: Input) {
+        let tells_apart = self.nodes[at].config.rules.setslot_is_replicated;
+        self.input(at, if tells_apart { Input::FromMaster(Box::new(input)) } else { input });
+    }
+
     pub(super) fn entry_arrives(&mut self, at: usize, stream: u64, slots: Option<Box<OwnSlots>>) {
         let Some(transit) = self.transits[at].as_mut().filter(|it| it.stream == stream) else { return };
         transit.sent -= usize::from(slots.is_none());
@@ -153,8 +159,8 @@ impl Run<'_> {
         slots.into_iter().for_each(|slots| self.copy_arrives(at, slots));
         match entry {
             Some(Entry::Report(Report::Slots(slots))) => drop(self.input(at, Input::MasterSlots(slots))),
-            Some(Entry::Report(Report::Command(input))) => drop(self.step(at, Step::FromMaster(input), None)),
-            Some(Entry::Notice(notice)) => drop(self.step(at, Step::Job(JobInput::FromMaster(notice)), None)),
+            Some(Entry::Report(Report::Command(input))) => self.repeat_input(at, input),
+            Some(Entry::Notice(notice)) => drop(self.input(at, Input::Job(JobInput::FromMaster(notice)))),
             Some(Entry::Change(_) | Entry::Trim(_)) | None => {}
         }
         if self.nodes[at].core.manual_failover() != ManualFailover::None {
@@ -168,9 +174,9 @@ impl Run<'_> {
         host().load_dump(self, at);
         self.judge.note_change(self.now);
         self.tell(|run| format!("{} has a full copy of the data of {}", run.name(at), slots.node));
-        self.step(at, Step::Job(JobInput::Loaded(notices)), None);
+        self.input(at, Input::Job(JobInput::Loaded(notices)));
         if self.nodes[at].config.rules.setslot_is_replicated {
-            self.step(at, Step::FromMaster(Input::MasterSlots(slots)), None);
+            self.repeat_input(at, Input::MasterSlots(slots));
         }
         self.tend_files(at);
     }

@@ -8,7 +8,6 @@ use crate::check::spec::{Cause, RealStep, check_step};
 use crate::config::{Config, Keyspace};
 use crate::effect::{Effect, Effects};
 use crate::input::Input;
-use crate::migration::{JobEffect, JobInput};
 use crate::route::{RequestKind, Route};
 use crate::state::NodeState;
 use crate::text::nodes_conf;
@@ -67,19 +66,29 @@ impl<T> core::ops::Deref for Shared<T> {
 }
 
 /// What a core gets.
-#[derive(Clone, Debug, PartialEq, Hash)]
+#[derive(Clone, Debug, PartialEq)]
 pub(super) enum Given {
-    Bus(Input),
-    Job(JobInput),
+    Input(Input),
     /// It is read from its nodes.conf.
     Restart,
+}
+
+/// The calls between two nodes are sorted by their fingerprints, and most worlds deliver them in that one
+/// order. So the counts of states depend on these numbers.
+impl Hash for Given {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        match self {
+            Self::Input(Input::Job(input)) => (1_isize, input).hash(state),
+            Self::Input(input) => (0_isize, input).hash(state),
+            Self::Restart => 2_isize.hash(state),
+        }
+    }
 }
 
 /// The result of a step.
 pub(super) struct Stepped {
     pub(super) core: Shared<NodeState>,
     pub(super) effects: Vec<Effect>,
-    pub(super) of_jobs: Vec<JobEffect>,
     pub(super) duty: Duty,
     /// Whether it executes requests for the key.
     pub(super) serves: bool,
@@ -127,27 +136,24 @@ impl Cores {
     fn compute(&self, before: &NodeState, given: &Given, has_key: bool) -> Stepped {
         let (mut core, mut out, keys) = (before.clone(), Effects::new(), &OneKey(has_key));
         match given.clone() {
-            Given::Bus(input) => core.step(&self.config, input, keys, &mut out),
-            Given::Job(input) => core.job_step(&self.config, input, keys, &mut out),
+            Given::Input(input) => core.step(&self.config, input, keys, &mut out),
             Given::Restart => core = self.read_again(before),
         }
         let kind = RequestKind { write: true, ..RequestKind::default() };
         let route = core.route_table(&self.config).route(kind, [SLOT], |slot| *slot, |_| has_key);
         let is_saved = out.0.first() == Some(&Effect::Persist { fsync: true });
-        let of_jobs = core.take_job_effects();
-        let cause = match given {
-            Given::Bus(input) => Some(Cause::Bus(input)),
-            Given::Job(input) => Some(Cause::Job(input)),
+        let step = match given {
+            Given::Input(input) => {
+                Some(RealStep::new(&self.config, Cause::Input(input), [before, &core], &out.0))
+            }
             Given::Restart => None,
         };
-        let step = cause.map(|cause| RealStep::new(&self.config, cause, [before, &core], &out.0, &of_jobs));
         let wrong = match step.and_then(|step| check_step(&step, &[SLOT][..has_key.into()]).err()) {
             Some(why) => Some(format!("a step leaves the specification of the hand-over: {why}")),
             None => (!is_saved && core.saved_views() != before.saved_views())
                 .then(|| "a node has changed its views without an fsync".into()),
         };
         Stepped {
-            of_jobs,
             duty: core.duty(true),
             serves: route == Route::Serve,
             wrong,

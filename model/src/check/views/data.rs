@@ -123,7 +123,7 @@ impl Run<'_> {
     pub(super) fn read_stream_of(&mut self, n: usize, master: usize) {
         self.close_streams(n);
         self.s.node(n).reads = Some(master);
-        self.give_bus(master, Input::ReplicaJoined);
+        self.give_input(master, Input::ReplicaJoined);
         self.pass_on(n);
     }
 
@@ -219,8 +219,8 @@ impl Run<'_> {
     }
 
     pub(super) fn start(&mut self, n: usize) {
-        self.give_bus(n, Input::Start);
-        self.give_bus(n, Input::Timer(Timer::StartupDelay));
+        self.give_input(n, Input::Start);
+        self.give_input(n, Input::Timer(Timer::StartupDelay));
         // Without the bus a node would never hear that its peers have the setting.
         for other in (0..self.s.nodes.len()).filter(|other| *other != n && !self.has_bus).collect::<Vec<_>>()
         {

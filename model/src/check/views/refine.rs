@@ -217,7 +217,8 @@ impl Run<'_> {
         self.refine(n, |actor| {
             let (old, new) = before.vote_about(shard).zip(after.vote_about(shard)).ok_or("it has no view")?;
             let place = old.view.voters().iter().position(|id| *id == before.me()).unwrap_or(0) as u64;
-            let stands = matches!(given, Given::Job(JobInput::View(views::Input::Stand(..))));
+            let stands =
+                matches!(given, Given::Input(crate::Input::Job(JobInput::View(views::Input::Stand(..)))));
             actor.change_vote(old, new, stands.then_some((old.promised / ROUND + 1) * ROUND + place))
         });
     }

@@ -91,10 +91,10 @@ impl Run<'_> {
     fn look(&mut self, n: usize, watch: &mut Watch, cron: u64) {
         if cron.is_multiple_of(PERIOD) {
             for failed in (0..self.s.nodes.len()).filter(|it| !self.s.runs(*it)).collect::<Vec<_>>() {
-                self.give_bus(n, Input::Timer(Timer::PongOverdue(self.setting.ids[failed])));
+                self.give_input(n, Input::Timer(Timer::PongOverdue(self.setting.ids[failed])));
             }
             self.send_heartbeats(n);
-            self.give_bus(n, Input::Timer(Timer::RejoinDelay));
+            self.give_input(n, Input::Timer(Timer::RejoinDelay));
             self.give_job(n, JobInput::Repeat);
         }
         // One node after the other loses its patience with a hand-over.

@@ -37,12 +37,12 @@ impl Run<'_> {
         self.setting.ids.iter().position(|it| *it == id)
     }
 
-    pub(super) fn give_bus(&mut self, n: usize, input: Input) {
-        self.give(n, &Shared::new(Given::Bus(input)), None);
+    pub(super) fn give_input(&mut self, n: usize, input: Input) {
+        self.give(n, &Shared::new(Given::Input(input)), None);
     }
 
     pub(super) fn give_job(&mut self, n: usize, input: JobInput) {
-        self.give(n, &Shared::new(Given::Job(input)), None);
+        self.give_input(n, Input::Job(input));
     }
 
     pub(super) fn give_view(&mut self, n: usize, input: views::Input) {
@@ -68,10 +68,10 @@ impl Run<'_> {
                 Effect::Send { to, message } => self.send_message(n, (*to, from), given, message),
                 Effect::Replicate(_) => self.close_streams(n),
                 Effect::DropKeys(SLOT) | Effect::FlushAll => self.delete_key(n),
+                Effect::Job(effect) => self.execute(n, effect, from),
                 _ => {}
             }
         }
-        stepped.of_jobs.iter().for_each(|effect| self.execute(n, effect, from));
         self.pass_on(n);
     }
 
@@ -111,7 +111,11 @@ impl Run<'_> {
 
     fn send_call(&mut self, from: usize, to: NodeId, input: JobInput) {
         if let Some(to) = self.position(to) {
-            self.post(Letter { from, to, content: Content::Bus(Shared::new(Given::Job(input))) });
+            self.post(Letter {
+                from,
+                to,
+                content: Content::Bus(Shared::new(Given::Input(Input::Job(input)))),
+            });
         }
     }
 
@@ -120,7 +124,7 @@ impl Run<'_> {
         let (to, link) = match (to, cause) {
             _ if !self.has_bus => return,
             ((To::Outbound(id), _), _) => (self.position(id), Link::Inbound(Some(me))),
-            ((_, from), Given::Bus(Input::Receive { link: Link::Inbound(_), .. })) => {
+            ((_, from), Given::Input(Input::Receive { link: Link::Inbound(_), .. })) => {
                 (from, Link::Outbound(me))
             }
             ((_, from), _) => (from, Link::Inbound(Some(me))),
@@ -129,7 +133,7 @@ impl Run<'_> {
         let (from_ip, local_ip) = (ip_of(n).into(), ip_of(to).into());
         let receipt = Receipt { from_ip, local_ip, fail_expired: true, ..Receipt::default() };
         let input = Input::Receive { link, message: Box::new(message.clone()), receipt, dice: Dice::Least };
-        self.post(Letter { from: n, to, content: Content::Bus(Shared::new(Given::Bus(input))) });
+        self.post(Letter { from: n, to, content: Content::Bus(Shared::new(Given::Input(input))) });
     }
 
     /// Sorts a letter in, so that equal states have equal lists. The items of a connection keep their order.
@@ -165,7 +169,7 @@ impl Run<'_> {
         let is_open = |s: &State| s.nodes[to].connections.contains(&(job, from));
         match item {
             Item::Message(message) if message.opens() => {
-                self.give(to, &Shared::new(Given::Job(JobInput::Opened(message))), Some(from));
+                self.give(to, &Shared::new(Given::Input(Input::Job(JobInput::Opened(message)))), Some(from));
                 if !is_open(&self.s) {
                     self.post(Letter { from: to, to: from, content: Content::Job(job, Item::End) });
                 }
@@ -185,7 +189,9 @@ impl Run<'_> {
         let nodes = &self.s.nodes;
         self.s.letters.retain(|letter| {
             let Content::Bus(given) = &letter.content else { return true };
-            let Given::Job(JobInput::View(views::Input::Called(_, call))) = &**given else { return true };
+            let Given::Input(Input::Job(JobInput::View(views::Input::Called(_, call)))) = &**given else {
+                return true;
+            };
             nodes[letter.to].core.may_heed(call)
         });
     }

@@ -280,18 +280,18 @@ impl Run<'_> {
             }
             Step::Force(n) => {
                 used.elections += 1;
-                self.give_bus(
+                self.give_input(
                     n,
                     Input::Command { command: Command::Failover(Failover::Force), dice: Dice::Least },
                 );
-                self.give_bus(n, Input::Timer(Timer::ElectionDelay));
+                self.give_input(n, Input::Timer(Timer::ElectionDelay));
             }
             Step::Failover(n) => {
                 used.failovers += 1;
                 // Its request is the one message of the bus that matters here.
                 let had_bus = core::mem::replace(&mut self.has_bus, true);
                 let command = Command::Failover(Failover::Agreed { connected: true });
-                self.give_bus(n, Input::Command { command, dice: Dice::Least });
+                self.give_input(n, Input::Command { command, dice: Dice::Least });
                 self.has_bus = had_bus;
             }
         }
@@ -310,7 +310,7 @@ impl Run<'_> {
 
     pub(super) fn send_heartbeats(&mut self, n: usize) {
         for to in &self.setting.ids {
-            self.give_bus(n, Input::HeartbeatDue { to: *to, dice: Dice::Least });
+            self.give_input(n, Input::HeartbeatDue { to: *to, dice: Dice::Least });
         }
     }
 
@@ -376,9 +376,9 @@ fn kind_of(content: &Content) -> String {
         Content::Job(_, Item::Put(_)) => return "the key".into(),
         Content::Job(_, Item::End) => return "the end of the job's connection".into(),
         Content::Bus(given) => match &**given {
-            Given::Job(JobInput::View(views::Input::Called(_, call))) => format!("{call:?}"),
-            Given::Job(JobInput::Called { call, .. }) => format!("{call:?}"),
-            Given::Bus(Input::Receive { message, .. }) => format!("{:?}", message.body),
+            Given::Input(Input::Job(JobInput::View(views::Input::Called(_, call)))) => format!("{call:?}"),
+            Given::Input(Input::Job(JobInput::Called { call, .. })) => format!("{call:?}"),
+            Given::Input(Input::Receive { message, .. }) => format!("{:?}", message.body),
             other => format!("{other:?}"),
         },
     };

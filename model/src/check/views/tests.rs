@@ -40,7 +40,8 @@ fn no_damaged_call_or_saved_view_makes_a_node_panic() {
                 }
                 for letter in &run.s.letters {
                     if let Content::Bus(given) = &letter.content
-                        && let Given::Job(JobInput::View(Input::Called(from, call))) = &**given
+                        && let Given::Input(crate::Input::Job(JobInput::View(Input::Called(from, call)))) =
+                            &**given
                     {
                         let verb = call.to_string().split(' ').next().unwrap().to_owned();
                         let config = search.setting.cores.config.clone();
@@ -55,7 +56,7 @@ fn no_damaged_call_or_saved_view_makes_a_node_panic() {
     for (from, call, core, config) in examples.into_values() {
         let go_on = |core: &mut crate::NodeState, first: Input| {
             for input in [first, Input::Stand(Plan::default(), 0), Input::Tend(1)] {
-                core.job_step(&config, JobInput::View(input), &NoKeys, &mut Effects::new());
+                core.step(&config, crate::Input::Job(JobInput::View(input)), &NoKeys, &mut Effects::new());
             }
             core.view_info(true);
         };

@@ -39,7 +39,7 @@ pub(super) fn build(mut scenario: Scenario, identity: u64) -> Result<World, Scen
     }
     let configs = (0..scenario.nodes.len()).map(|i| config(&scenario, i)).collect::<Result<Vec<_>, _>>()?;
     let mut contents = Contents::new(&scenario, configs);
-    let scripts = scenario.operators.iter().map(|spec| Scripts::read(&scenario, spec, node_id));
+    let scripts = scenario.operators.iter().map(|spec| Scripts::read(&scenario, spec));
     let scripts = scripts.collect::<Result<Vec<_>, _>>()?;
     if scripts.iter().any(|it| it.lines.len() > 255) {
         return Err(ScenarioError("an operator's scripts have at most 250 steps".into()));
@@ -52,14 +52,12 @@ pub(super) fn build(mut scenario: Scenario, identity: u64) -> Result<World, Scen
             _ => Input::BeforeSleep,
         })
         .collect();
-    let jobs = scripts.iter().flat_map(|it| (0..it.lines.len()).map(|line| it.jobs.get(&line)));
-    contents.job_commands.extend((0..).zip(jobs).filter_map(|(number, job)| Some((number, job?.clone()))));
     let accounts = scenario.accounts()?;
     let clients = scenario.all_clients()?;
     let has = |kind| accounts.iter().any(|(a, _)| a.kind.at_each_node() == kind);
     let bits =
         |set: &mut dyn Iterator<Item = bool>| (0..).zip(set).fold(0, |b, (n, is)| b | u16::from(is) << n);
-    let jobs = !contents.job_commands.is_empty();
+    let jobs = contents.commands.iter().any(|input| matches!(input, Input::Job(_)));
     let aborts = jobs && contents.configs.iter().any(|config| config.rules.import_assertions_abort);
     let stops = scenario.nodes_told_to(ProcessCommand::Stop);
     let shape = Shape {

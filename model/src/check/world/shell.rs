@@ -20,7 +20,7 @@ use crate::config::{Config, Keyspace};
 use crate::effect::{Effect, Effects, Reply, Stamp, To};
 use crate::input::{Dice, Input, Link, Receipt, Timer};
 use crate::message::{Body, GossipEntry, Header, Heartbeat, Message};
-use crate::migration::{JobEffect, JobInput, Notice};
+use crate::migration::{JobEffect, JobInput, JobTimer, Notice};
 use crate::protocol::command::Command;
 use crate::protocol::extensions::Extensions;
 use crate::protocol::invitation::is_invitation;
@@ -258,7 +258,6 @@ pub(crate) struct Taken {
     pub(crate) input: Option<Input>,
     pub(crate) after: NodeState,
     pub(crate) effects: Effects,
-    job_effects: Vec<JobEffect>,
     unsaved: bool,
     pub(crate) unrefined: Option<String>,
     asked_by: Option<(u8, u8)>,
@@ -363,7 +362,6 @@ impl Contents {
         };
         // Stored states are equal whatever their scratch says, so the step must not depend on it.
         after.scratch.routes_changed = false;
-        after.scratch.is_from_master = matches!(key, In::Repeats(_) | In::FullSync(_));
         after.scratch.has_no_offsets = !self.streams;
         let mut shell = match (key, &self.facts(state).shell.differing) {
             (In::Restart(_), _) => Executed::at_start(&after),
@@ -372,7 +370,6 @@ impl Contents {
         };
         shell.begin_step(&before, &input);
         let mut effects = Effects::new();
-        let mut job_effects = Vec::new();
         let is_disk_full = mask & FULL_DISK != 0;
         let must_save = matches!(input, Input::Start | Input::Command { command: Command::SaveConfig, .. });
         let skips_save = is_disk_full && self.best_effort_saves[at] && !must_save;
@@ -382,7 +379,6 @@ impl Contents {
             configs: &self.configs,
             keys: &keys,
             effects: &mut effects,
-            job_effects: &mut job_effects,
             is_disk_full: is_disk_full && !skips_save,
             unsaved: false,
             unrefined: None,
@@ -394,9 +390,14 @@ impl Contents {
                 before.job_notices()
             });
         }
-        match self.input_of_jobs(key) {
-            Some(input) => step.handle(&input),
-            None => step.give_to_bus(&input),
+        step.give(match key {
+            In::Repeats(_) | In::FullSync(_) => Input::FromMaster(Box::new(input.clone())),
+            _ => input.clone(),
+        });
+        if let In::Job(id) = key
+            && let ForJobs::Stall(job) = *self.job_inputs.get(id)
+        {
+            step.give(Input::Job(JobInput::Timer { job, timer: JobTimer::Pause }));
         }
         if !self.streams {
             step.finish();
@@ -412,7 +413,7 @@ impl Contents {
             _ => None,
         };
         let input = (!matches!(key, In::Restart(_))).then_some(input);
-        Taken { before, input, after, effects, job_effects, unsaved, unrefined, asked_by, shell }
+        Taken { before, input, after, effects, unsaved, unrefined, asked_by, shell }
     }
 
     /// Executes the effects of a step. Also returns the shell, if it differs from what the new state implies.
@@ -433,7 +434,7 @@ impl Contents {
             joins_shard: false,
             tells_replicas: false,
             is_unrefined: taken.unrefined.is_some(),
-            jobs: taken.job_effects.clone(),
+            jobs: taken.effects.of_jobs().cloned().collect(),
             refused: None,
             wrong: WRONG
                 .iter()
@@ -446,13 +447,6 @@ impl Contents {
         let mut shell = taken.shell.clone();
         for effect in &taken.effects.0 {
             self.execute(effect, taken, &mut shell, &mut outcome);
-        }
-        for effect in &taken.job_effects {
-            match effect {
-                JobEffect::PauseWrites(pauses) => shell.writes_paused = *pauses,
-                JobEffect::DeleteKeys(_) => outcome.wrong |= S10_APPLIES,
-                _ => {}
-            }
         }
         if outcome.is_unrefined {
             outcome.wrong |= S10_APPLIES;
@@ -544,6 +538,10 @@ impl Contents {
             Effect::StopWrites(stop) => shell.writes_stopped = *stop,
             Effect::StateChanged { ok } => shell.state_ok = *ok,
             Effect::Reply(Reply::Error(text)) => outcome.refused = Some(text.clone()),
+            Effect::Job(JobEffect::PauseWrites(pauses)) => shell.writes_paused = *pauses,
+            Effect::Job(JobEffect::DeleteKeys(_)) => outcome.wrong |= S10_APPLIES,
+            // The environment executes these, from `Outcome::jobs`.
+            Effect::Job(_) => {}
             // A world has no log and no subscribers, and its operators read only refusals.
             Effect::Log(_) | Effect::Deliver { .. } | Effect::Reply(Reply::Ok | Reply::Status(_)) => {}
         }
@@ -595,17 +593,6 @@ impl Contents {
                 }
                 _ => None,
             },
-        }
-    }
-
-    fn input_of_jobs(&self, key: In) -> Option<ForJobs> {
-        match key {
-            In::Job(id) => Some(self.job_inputs.get(id).clone()),
-            In::Command(n) => {
-                let command = self.job_commands.get(&n)?.clone();
-                Some(ForJobs::Input(JobInput::Command { command, dice: Dice::Least }))
-            }
-            _ => None,
         }
     }
 
@@ -667,8 +654,8 @@ impl Contents {
             In::Overdue(peer) => Input::Timer(Timer::PongOverdue(node_id(peer.into()))),
             In::Command(n) | In::Repeats(n) => self.commands[usize::from(n)].clone(),
             In::Restart(_) => Input::Start,
-            // An input of jobs is no `Input`. Properties of steps see the work that ends its step.
-            In::BeforeSleep | In::Job(_) => Input::BeforeSleep,
+            In::BeforeSleep => Input::BeforeSleep,
+            In::Job(id) => self.job_inputs.get(id).first_input(),
             In::ReplicaJoined => Input::ReplicaJoined,
             In::SecondNode { header, name_is_in_use } => {
                 let mut header = self.headers.get(header).header.clone();

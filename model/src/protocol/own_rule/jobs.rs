@@ -1,32 +1,14 @@
 //! What a rule from another crate can do to the jobs of atomic migrations.
 
 use super::{Turn, save_first};
-use crate::effect::Effects;
-use crate::migration::{Job, JobEffect, JobInput, JobName, JobTimer, Message, Stage};
+use crate::input::Input;
+use crate::migration::{Job, JobEffect, JobInput, JobName, JobTimer, Stage};
+use crate::protocol::step::StepContext;
 use crate::state::NodeState;
-use crate::state::own_rule::{AnyInput, Around};
 
 const KEEPS_WAITING: &str = "does not end the wait of a job";
 
 impl Turn<'_> {
-    /// Lets the built-in rules handle an input of the jobs. It may be the input of this step, a changed
-    /// one, one that the rule has kept in its memory, or one that it has made.
-    pub fn built_in_job(&mut self, input: JobInput) {
-        self.passed_to_jobs.push(input.clone());
-        match self.unpassed.take_if(|it| matches!(it, AnyInput::Job(it) if *it == input)) {
-            Some(_) => self.with_built_in_rules(|state, cx| state.job_step_by_built_in_rules(input, cx)),
-            None => self.with_made_up_step(|state, cx| state.job_step_by_built_in_rules(input, cx)),
-        }
-    }
-
-    /// Returns the effects for jobs of this step so far, so that they can be changed.
-    ///
-    /// A rule may add, change and remove [`JobEffect::Send`], [`JobEffect::DeleteKeys`] and
-    /// [`JobEffect::Refuse`]. It may also remove [`JobEffect::Abort`].
-    pub fn job_effects(&mut self) -> &mut Vec<JobEffect> {
-        &mut self.state.scratch.jobs.effects
-    }
-
     /// Puts a job into another stage of its role. The pause, the timers and the held slots follow, and
     /// nothing is sent.
     ///
@@ -107,21 +89,6 @@ pub(super) fn waiting(state: &NodeState, input: &JobInput) -> Option<Job> {
     state.job(job).filter(|job| job.waits_for().is_some()).cloned()
 }
 
-/// Returns whether an own rule gets an input of the jobs.
-pub(crate) fn is_for_own_rule(input: &JobInput) -> bool {
-    use JobInput::{DataRefused, Flushed, Received, Repeat, Tidy, TidyUp, View};
-    !matches!(
-        input,
-        DataRefused(_)
-            | Flushed
-            | Repeat
-            | Tidy
-            | TidyUp(_)
-            | View(_)
-            | Received { message: Message::Ack, .. }
-    )
-}
-
 impl NodeState {
     /// Returns a bound on the waits that can end one after another. Only a rule that leads a job in a
     /// circle reaches it.
@@ -129,20 +96,21 @@ impl NodeState {
         16 * self.jobs().len()
     }
 
-    /// Gives the end of each wait to the node's own rule. The effects from `start` on become one step.
-    pub(crate) fn proceed_by_own_rule(&mut self, start: usize, around: Around<'_>, out: &mut Effects) {
+    /// Gives the end of each wait to the node's own rule. All its effects become one step.
+    pub(crate) fn proceed_by_own_rule(&mut self, cx: &mut StepContext<'_>) {
+        let start = cx.out.0.len();
         for _ in 0..self.most_waits() {
             let Some(job) = self.waiting_job() else { break };
             let Some(own) = self.own_rule.take() else { break };
             self.scratch.promise = Default::default();
-            self.step_by_own_rule(own, AnyInput::Job(JobInput::Proceed(job)), around, out);
+            self.step_by_own_rule(own, Input::Job(JobInput::Proceed(job)), cx);
         }
         if self.waiting_job().is_some() {
             self.note_breach(KEEPS_WAITING);
         }
-        let mut step = out.0.split_off(start);
+        let mut step = cx.out.0.split_off(start);
         save_first(&mut step, None);
-        out.0.append(&mut step);
+        cx.out.0.append(&mut step);
     }
 
     /// Notes that the node's own rule has broken a condition.

@@ -195,9 +195,10 @@ fn a_proposal_that_a_heartbeat_allows_does_not_leave_unsaved() {
         cluster.flow();
         let (claim, target) = (cluster.claim(B, 4, &[1, 2]), &mut cluster.nodes[A]);
         let saved = if is_full { Err("full".into()) } else { Ok(()) };
-        target.step_and_save(&cluster.config, claim, &cluster.keys[A], &mut Effects::new(), |_, _| saved);
+        let mut out = Effects::new();
+        target.step_and_save(&cluster.config, claim, &cluster.keys[A], &mut out, |_, _| saved);
         let proposes = |it: &JobEffect| matches!(it, JobEffect::Call { call: Call::Accept { .. }, .. });
-        assert_eq!(target.take_job_effects().iter().any(proposes), !is_full);
+        assert_eq!(out.of_jobs().any(proposes), !is_full);
     }
 }
 

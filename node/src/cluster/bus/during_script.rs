@@ -39,6 +39,11 @@ impl Disturbance {
         match effect {
             Effect::DropKeys(_) | Effect::FlushAll | Effect::Replicate(_) | Effect::JoinedShard => Self::Data,
             Effect::TellReplicas | Effect::StopWrites(_) => Self::Stream,
+            Effect::Job(
+                JobEffect::Call { .. } | JobEffect::View(views::Effect::Call(..) | views::Effect::Log(_)),
+            ) => Self::None,
+            // The keys of a job are those of other slots than the script's.
+            Effect::Job(_) => Self::Stream,
             Effect::Persist { .. }
             | Effect::Send { .. }
             | Effect::Disconnect(_)
@@ -138,13 +143,6 @@ impl Cluster {
         let mut out = Effects::new();
         let mut core = self.core.clone();
         core.step(&self.config, input, &server.data.dbs[0], &mut out);
-        let of_jobs = core.take_job_effects().into_iter().map(|effect| match effect {
-            JobEffect::Call { .. } | JobEffect::View(views::Effect::Call(..) | views::Effect::Log(_)) => {
-                Disturbance::None
-            }
-            // The keys of a job are those of other slots than the script's.
-            _ => Disturbance::Stream,
-        });
-        out.0.iter().map(Disturbance::of).chain(of_jobs).max().unwrap_or(Disturbance::None)
+        out.0.iter().map(Disturbance::of).max().unwrap_or(Disturbance::None)
     }
 }

@@ -204,7 +204,7 @@ impl Cluster {
         jobs.any(|job| job.role == Role::Source && job.slots.contains(slot))
     }
 
-    /// Ends a step of either kind: executes its effects for jobs, and shows the engine the result.
+    /// Ends a step: executes its effects for jobs, and shows the engine the result.
     pub(super) fn run_job_effects(&mut self, server: &mut Server<'_>) {
         let Transfers { open, held, .. } = &self.transfers;
         let was_idle = open.is_empty() && held.is_none();

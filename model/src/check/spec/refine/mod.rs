@@ -35,22 +35,27 @@ use crate::types::slot::Slot;
 #[non_exhaustive]
 pub enum Cause<'a> {
     /// The input of [`NodeState::step`].
-    Bus(&'a Input),
-    /// The input of [`NodeState::job_step`].
-    Job(&'a JobInput),
-    /// [`NodeState::proceed_promptly`].
-    Waits,
+    Input(&'a Input),
     /// The node has read its files after a crash.
     Restart,
     /// The state has reached the disk for another reason.
     Saved,
 }
 
-impl Cause<'_> {
+impl<'a> Cause<'a> {
+    /// Returns the input of the jobs, if that is the cause.
+    pub(super) fn job_input(self) -> Option<&'a JobInput> {
+        if let Self::Input(Input::Job(input)) = self { Some(input) } else { None }
+    }
+
+    fn is_of_bus(self) -> bool {
+        matches!(self, Self::Input(_)) && self.job_input().is_none()
+    }
+
     /// Whether a step of this node may have to be checked, so that its state before is needed.
     pub fn may_concern(self, node: &NodeState, config: &Config) -> bool {
         // A rule of another crate can open a record in any step.
-        let opens_none = matches!(self, Self::Bus(_)) && node.own_rule.is_none();
+        let opens_none = self.is_of_bus() && node.own_rule.is_none();
         config.rules.hands_over && !(opens_none && node.handovers().is_empty())
     }
 }
@@ -63,19 +68,21 @@ pub struct RealStep<'a> {
     before: &'a NodeState,
     after: &'a NodeState,
     effects: &'a [Effect],
-    job_effects: &'a [JobEffect],
 }
 
 impl<'a> RealStep<'a> {
-    /// Describes a step by the states before and after it, and by its effects of both kinds.
+    /// Describes a step by the states before and after it, and by its effects.
     pub fn new(
         config: &'a Config,
         cause: Cause<'a>,
         [before, after]: [&'a NodeState; 2],
         effects: &'a [Effect],
-        job_effects: &'a [JobEffect],
     ) -> Self {
-        Self { config, cause, before, after, effects, job_effects }
+        Self { config, cause, before, after, effects }
+    }
+
+    fn job_effects(self) -> impl Iterator<Item = &'a JobEffect> {
+        self.effects.iter().filter_map(Effect::as_job)
     }
 
     pub(super) fn is_durable(&self) -> bool {
@@ -84,7 +91,7 @@ impl<'a> RealStep<'a> {
 
     /// Returns the slots whose keys the step deletes.
     pub(super) fn deleted(&self) -> impl Iterator<Item = Slot> {
-        deleted_slots(self.effects, self.job_effects)
+        deleted_slots(self.effects, self.job_effects())
     }
 }
 
@@ -97,10 +104,10 @@ impl<'a> RealStep<'a> {
 /// # Errors
 /// What the step does that the specification does not allow.
 pub fn check_step(step: &RealStep<'_>, with_keys: &[Slot]) -> Result<(), String> {
-    if let Cause::Job(JobInput::Command { command: JobCommand::DecideAlone, .. }) = step.cause {
+    if let Some(JobInput::Command { command: JobCommand::DecideAlone, .. }) = step.cause.job_input() {
         return Ok(());
     }
-    if step.job_effects.is_empty() && step.deleted().next().is_none() && step.before == step.after {
+    if step.job_effects().next().is_none() && step.deleted().next().is_none() && step.before == step.after {
         return Ok(());
     }
     let new = step.after.handovers().iter().filter(|it| step.before.record(it.terms.job).is_none());
@@ -197,13 +204,13 @@ impl<'a> Seen<'a> {
 
     /// Returns the call about this job that has arrived, with its sender.
     fn received(&self) -> Option<(usize, &'a Call)> {
-        let Cause::Job(JobInput::Called { from, call }) = self.step.cause else { return None };
+        let JobInput::Called { from, call } = self.step.cause.job_input()? else { return None };
         (call.job() == self.terms.job).then_some((self.position(from)?, call))
     }
 
     /// Returns the calls about this job that leave, each with its receiver.
     fn sent(&self) -> impl Iterator<Item = (usize, &'a Call)> {
-        self.step.job_effects.iter().filter_map(|effect| match effect {
+        self.step.job_effects().filter_map(|effect| match effect {
             JobEffect::Call { to, call } if call.job() == self.terms.job => Some((self.position(to)?, call)),
             _ => None,
         })

@@ -76,15 +76,13 @@ impl Seen<'_> {
     /// Returns what the shell says with the input, and what the step has done that an action needs.
     fn optional_events(&self) -> Vec<&'static str> {
         let (Self { before, after, .. }, name) = (self, self.terms.job);
-        let input = if let Cause::Job(input) = self.step.cause { Some(input) } else { None };
+        let input = self.step.cause.job_input();
         let is_stored = |job| {
-            (matches!(self.step.cause, Cause::Waits) || input == Some(&JobInput::Proceed(job)))
+            (input == Some(&JobInput::ProceedAll) || input == Some(&JobInput::Proceed(job)))
                 && before.memory.job(&job).is_some_and(|it| it.waits_for() == Some(Wait::Durable))
         };
-        let brings_data = matches!(
-            self.step.cause,
-            Cause::Restart | Cause::Job(JobInput::FromMaster(_) | JobInput::Loaded(_))
-        );
+        let brings_data = matches!(self.step.cause, Cause::Restart)
+            || matches!(input, Some(JobInput::FromMaster(_) | JobInput::Loaded(_)));
         // The target saves its record only with its proposal.
         let has_terms =
             self.me == self.target() || matches!(input, Some(JobInput::FromMaster(Notice::Handover(_))));
@@ -96,7 +94,7 @@ impl Seen<'_> {
             _ => false,
         };
         happening([
-            ("snapshot", self.step.job_effects.iter().any(is_snapshot)),
+            ("snapshot", self.step.job_effects().any(is_snapshot)),
             ("promotion", !before.memory.is_master() && after.memory.is_master()),
             ("demotion", before.memory.is_master() && !after.memory.is_master()),
             (
@@ -120,8 +118,9 @@ impl Seen<'_> {
     fn events(&self) -> Vec<&'static str> {
         let is_restart = matches!(self.step.cause, Cause::Restart);
         let node = self.before.memory;
-        let loads =
-            matches!(self.step.cause, Cause::Job(JobInput::Loaded(_))) && node.started && !node.is_master();
+        let loads = matches!(self.step.cause.job_input(), Some(JobInput::Loaded(_)))
+            && node.started
+            && !node.is_master();
         happening([
             ("restart", is_restart),
             ("loaded", loads && self.side().is_some()),
@@ -155,13 +154,13 @@ impl Seen<'_> {
     fn check_epochs(&self) -> Result<(), String> {
         let (known, current) = (self.before.memory.max_epoch(), self.after.memory.current_epoch);
         let tells_less = |it: &JobEffect| matches!(it, JobEffect::Send { message: Message::Frozen { epoch, .. }, .. } if *epoch < known);
-        let is_told_more = matches!(self.step.cause, Cause::Job(JobInput::Received { job, message: Message::Frozen { epoch, .. } })
+        let is_told_more = matches!(self.step.cause.job_input(), Some(JobInput::Received { job, message: Message::Frozen { epoch, .. } })
             if *job == self.terms.job && *epoch > current && self.after.job.is_some_and(|it| it.stage == Stage::Securing));
         let is_too_low = self.offer(self.terms.job).is_some_and(|epoch| epoch <= known || current < epoch);
         let [old, new] = [self.before.memory, self.after.memory];
         let goes_back = self.after.job.is_some_and(Job::may_give_up)
             && (current < old.current_epoch || new.myself().config_epoch < old.myself().config_epoch);
-        match self.step.job_effects.iter().any(tells_less) || goes_back || is_told_more || is_too_low {
+        match self.step.job_effects().any(tells_less) || goes_back || is_told_more || is_too_low {
             true => Err("The epoch of the move is not above each epoch that source and target know.".into()),
             false => Ok(()),
         }
@@ -219,13 +218,13 @@ impl Seen<'_> {
         };
         self.side().is_some()
             && self.step.deleted().any(|slot| self.terms.slots.contains(slot) && !is_foreign(slot))
-            && !(is_early && matches!(self.step.cause, Cause::Bus(_)) || self.has_second_copy(self.before))
+            && !(is_early && self.step.cause.is_of_bus() || self.has_second_copy(self.before))
     }
 
     /// Whether source or target loses keys for any reason, and keeps a job that it could give up.
     fn goes_on_without_keys(&self) -> bool {
         self.after.job.is_some_and(Job::may_give_up)
-            && (matches!(self.step.cause, Cause::Job(JobInput::Flushed))
+            && (matches!(self.step.cause.job_input(), Some(JobInput::Flushed))
                 || self.step.deleted().any(|slot| self.terms.slots.contains(slot)))
     }
 
@@ -331,13 +330,11 @@ impl<'a> Picture<'a> {
         let seen = self.seen;
         seen.received().into_iter().for_each(|(from, call)| self.call(from, seen.me, call));
         let has_record = seen.before.record.is_some_and(|record| record.side.is_some());
-        match seen.step.cause {
-            Cause::Job(JobInput::Received { job, message }) if *job == seen.terms.job => {
-                self.message(message)
-            }
-            Cause::Job(JobInput::FromMaster(notice)) => self.notice(notice, has_record),
+        match seen.step.cause.job_input() {
+            Some(JobInput::Received { job, message }) if *job == seen.terms.job => self.message(message),
+            Some(JobInput::FromMaster(notice)) => self.notice(notice, has_record),
             // Only a master that has acted gives a full copy, or executes FLUSHALL.
-            Cause::Job(JobInput::Loaded(_) | JobInput::Flushed) => self
+            Some(JobInput::Loaded(_) | JobInput::Flushed) => self
                 .fact("acted", has_record && seen.before.memory.started && !seen.before.memory.is_master()),
             _ => {}
         }
@@ -346,7 +343,7 @@ impl<'a> Picture<'a> {
     fn outputs(&mut self) {
         let seen = self.seen;
         seen.sent().for_each(|(to, call)| self.call(seen.me, to, call));
-        for effect in seen.step.job_effects {
+        for effect in seen.step.job_effects() {
             match effect {
                 JobEffect::Send { job, message } if *job == seen.terms.job => self.message(message),
                 JobEffect::TellReplicas(notice) => {

@@ -230,9 +230,14 @@ impl Cluster {
         self.give(node, [JobInput::Opened(first), JobInput::Received { job, message: Message::HandOver }]);
     }
 
-    pub(super) fn give(&self, node: &mut NodeState, inputs: impl IntoIterator<Item = JobInput>) {
+    /// Gives a node these inputs of jobs, and returns the effects of the last one.
+    pub(super) fn give(&self, node: &mut NodeState, inputs: impl IntoIterator<Item = JobInput>) -> Effects {
         let mut out = Effects::new();
-        inputs.into_iter().for_each(|input| node.job_step(&self.config, input, &NoKeys, &mut out));
+        for input in inputs {
+            out.0.clear();
+            node.step(&self.config, Input::Job(input), &NoKeys, &mut out);
+        }
+        out
     }
 
     /// Returns a node that has read what another one saves. The records go through their text.

@@ -93,8 +93,8 @@ impl Now<'_> {
         let job = self.cluster.terms.job;
         self.record().is_some_and(|record| record.outcome.is_none()) && {
             let mut node = self.node.clone();
-            self.cluster.give(&mut node, [JobInput::Overdue(job), JobInput::Repeat]);
-            node.take_job_effects().is_empty() && node.record(job).is_some_and(|it| it.outcome.is_none())
+            let out = self.cluster.give(&mut node, [JobInput::Overdue(job), JobInput::Repeat]);
+            out.of_jobs().next().is_none() && node.record(job).is_some_and(|it| it.outcome.is_none())
         }
     }
 

@@ -4,13 +4,12 @@ use super::cluster::{Cluster, MASTERS, S};
 use super::course::{Local, Moment, Phase};
 use crate::check::spec::refine::History;
 use crate::input::Input;
-use crate::migration::{Handover, Job, JobInput};
+use crate::migration::{Handover, Job};
 use crate::state::NodeState;
 
 #[derive(Clone, Debug)]
 pub(super) enum Given {
-    Bus(Input),
-    Job(JobInput),
+    Input(Input),
     /// The other job runs up to its decisive step.
     OtherJob,
     Save,

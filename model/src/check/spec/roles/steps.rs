@@ -10,7 +10,7 @@ use crate::config::Keyspace;
 use crate::effect::{Effect, Effects};
 use crate::input::{Input, Timer};
 use crate::message::Body;
-use crate::migration::{JobEffect, JobInput, Notice};
+use crate::migration::{JobInput, Notice};
 use crate::state::NodeState;
 use crate::types::slot::Slot;
 
@@ -33,7 +33,6 @@ type Checked = Result<Option<State>, String>;
 struct Stepped {
     to: u32,
     effects: Vec<Effect>,
-    job_effects: Vec<JobEffect>,
 }
 
 struct Keys(bool);
@@ -88,13 +87,12 @@ impl<'a> Steps<'a> {
             Given::OtherJob => {
                 Ok(Some(State { memory: self.number(self.cluster.first_with_other_job()), ..state }))
             }
-            Given::Bus(input) => return self.input(state, letter, Cause::Bus(input)),
-            Given::Job(input) => return self.input(state, letter, Cause::Job(input)),
+            Given::Input(input) => return self.input(state, letter, input),
         };
         [next, Ok(None)]
     }
 
-    fn input(&mut self, state: State, letter: &Letter, cause: Cause<'_>) -> [Checked; 2] {
+    fn input(&mut self, state: State, letter: &Letter, input: &Input) -> [Checked; 2] {
         let mut from = State { has_keys: letter.keys.unwrap_or(state.has_keys), ..state };
         letter.imply(&mut from.history);
         let mut goes_on = !(from.history.stays && from.history.moves);
@@ -102,12 +100,12 @@ impl<'a> Steps<'a> {
             if !std::mem::take(&mut goes_on) {
                 return Ok(None);
             }
-            let stepped = self.step(from, cause, is_unsaved);
+            let stepped = self.step(from, input.clone(), is_unsaved);
             let changes = stepped.to != state.memory || from.has_keys != state.has_keys;
-            if !changes && stepped.job_effects.is_empty() && stepped.effects.is_empty() {
+            if !changes && stepped.effects.is_empty() {
                 return Ok(None);
             }
-            let Some(next) = self.check(from, cause, &stepped)? else { return Ok(None) };
+            let Some(next) = self.check(from, Cause::Input(input), &stepped)? else { return Ok(None) };
             goes_on = stepped.effects.iter().any(|effect| matches!(effect, Effect::Persist { .. }));
             Ok(Some(State {
                 is_unsaved,
@@ -118,47 +116,38 @@ impl<'a> Steps<'a> {
     }
 
     /// Runs the real step.
-    fn step(&mut self, from: State, cause: Cause<'_>, is_full: bool) -> Stepped {
+    fn step(&mut self, from: State, mut input: Input, is_full: bool) -> Stepped {
         let (config, keys, mut out) = (&self.cluster.config, Keys(from.has_keys), Effects::new());
         let before = self.node(from.memory);
         if self.scratch.0 != from.memory {
             self.scratch = (from.memory, NodeState::clone(&before));
         }
         let node = &mut self.scratch.1;
-        let save = |_: &NodeState, _| if is_full { Err("the disk is full".into()) } else { Ok(()) };
-        match cause {
-            Cause::Job(input) if is_full => {
-                node.job_step_and_save(config, input.clone(), &keys, &mut out, save)
-            }
-            Cause::Job(input) => node.job_step(config, input.clone(), &keys, &mut out),
-            Cause::Bus(input) => {
-                let mut input = input.clone();
-                // A vote is one for the current election.
-                if let Input::Receive { message, .. } = &mut input
-                    && message.body == Body::AuthAck
-                {
-                    message.header.current_epoch = node.current_epoch;
-                }
-                node.step_and_save(config, input, &keys, &mut out, save);
-            }
-            Cause::Waits | Cause::Restart | Cause::Saved => {}
+        // A vote is one for the current election.
+        if let Input::Receive { message, .. } = &mut input
+            && message.body == Body::AuthAck
+        {
+            message.header.current_epoch = node.current_epoch;
+        }
+        match is_full {
+            true => node.step_and_save(config, input, &keys, &mut out, |_, _| Err("the disk is full".into())),
+            false => node.step(config, input, &keys, &mut out),
         }
         out.0.retain(|it| {
-            matches!(it, Effect::DropKeys(_)) || matches!(it, Effect::Persist { .. }) && !is_full
+            matches!(it, Effect::DropKeys(_) | Effect::Job(_))
+                || matches!(it, Effect::Persist { .. }) && !is_full
         });
-        let job_effects = node.take_job_effects();
         if *node != *before {
             node.scratch.promise = Default::default();
             let known = self.numbers.get(node).copied();
             self.scratch.0 = known.unwrap_or_else(|| self.number(self.scratch.1.clone()));
         }
-        Stepped { to: self.scratch.0, effects: out.0, job_effects }
+        Stepped { to: self.scratch.0, effects: out.0 }
     }
 
     fn check(&mut self, from: State, cause: Cause<'_>, stepped: &Stepped) -> Checked {
         let (cluster, before, after) = (self.cluster, self.node(from.memory), self.node(stepped.to));
-        let step =
-            RealStep::new(&cluster.config, cause, [&before, &after], &stepped.effects, &stepped.job_effects);
+        let step = RealStep::new(&cluster.config, cause, [&before, &after], &stepped.effects);
         let disk = if step.is_durable() || self.saves_only_peers(from, stepped)? {
             self.on_disk(stepped.to)?
         } else {
@@ -199,7 +188,7 @@ impl<'a> Steps<'a> {
             return Ok(None);
         }
         let effects = vec![Effect::Persist { fsync: true }];
-        self.check(from, Cause::Saved, &Stepped { to: from.memory, effects, job_effects: Vec::new() })
+        self.check(from, Cause::Saved, &Stepped { to: from.memory, effects })
     }
 
     fn restart(&mut self, from: State, files: Files) -> Checked {
@@ -211,7 +200,7 @@ impl<'a> Steps<'a> {
             (Files::Old, _) => return Ok(None),
             (Files::None, _) => (false, Vec::new()),
         };
-        let read = Stepped { to: from.disk, effects: Vec::new(), job_effects: Vec::new() };
+        let read = Stepped { to: from.disk, effects: Vec::new() };
         let Some(empty) = self.check(State { has_keys: false, ..from }, Cause::Restart, &read)? else {
             return Ok(None);
         };
@@ -224,18 +213,15 @@ impl<'a> Steps<'a> {
     }
 
     fn start(&mut self, mut state: State, mut has_keys: bool, imports: &[Notice]) -> Checked {
-        let (loaded, begin) =
-            (JobInput::Loaded(imports.to_vec()), [Input::Start, Input::Timer(Timer::StartupDelay)]);
-        for cause in (!imports.is_empty())
-            .then_some(Cause::Job(&loaded))
-            .into_iter()
-            .chain(begin.iter().map(Cause::Bus))
-        {
+        let loaded = (!imports.is_empty()).then(|| Input::Job(JobInput::Loaded(imports.to_vec())));
+        for input in loaded.into_iter().chain([Input::Start, Input::Timer(Timer::StartupDelay)]) {
             let from = State { has_keys: std::mem::take(&mut has_keys) || state.has_keys, ..state };
-            let stepped = self.step(from, cause, false);
+            let stepped = self.step(from, input.clone(), false);
             // The keys of an import come together with its job.
-            let is_import = MASTERS[self.cluster.me] == T && matches!(cause, Cause::Job(_));
-            let Some(next) = self.check(if is_import { state } else { from }, cause, &stepped)? else {
+            let is_import = MASTERS[self.cluster.me] == T && matches!(input, Input::Job(_));
+            let Some(next) =
+                self.check(if is_import { state } else { from }, Cause::Input(&input), &stepped)?
+            else {
                 return Ok(None);
             };
             state = next;

@@ -11,7 +11,7 @@ use crate::message::{Body, Heartbeat};
 use crate::migration::{JobEffect, JobInput, JobTimer};
 use crate::protocol::step::StepContext;
 use crate::state::NodeState;
-use crate::state::own_rule::{AnyInput, Around, Kept, Stepper};
+use crate::state::own_rule::{Around, Kept, Stepper};
 
 /// A rule as a world runs it.
 pub(super) struct Checked {
@@ -21,7 +21,7 @@ pub(super) struct Checked {
     has_acted: AtomicBool,
 }
 
-/// The state, the memory and the effects after a step. The state has the effects for jobs.
+/// The state, the memory and the effects after a step.
 type After = (NodeState, Kept, Effects);
 
 impl Checked {
@@ -36,38 +36,33 @@ impl Checked {
 }
 
 impl Stepper for Checked {
-    fn step(&self, state: &mut NodeState, kept: &mut Kept, input: AnyInput, around: Around<'_>) -> Effects {
-        let by_rule = |input: &AnyInput| -> After {
+    fn step(&self, state: &mut NodeState, kept: &mut Kept, input: Input, around: Around<'_>) -> Effects {
+        let by_rule = |input: &Input| -> After {
             let (mut state, mut kept) = (state.clone(), kept.clone());
             let out = self.rule.step(&mut state, &mut kept, input.clone(), around);
             (state, kept, out)
         };
-        let built_in = |input: &AnyInput| -> After {
+        let built_in = |input: &Input| -> After {
             let (mut state, mut out) = (state.clone(), Effects::new());
             let Around { config, keys } = around;
-            match input.clone() {
-                AnyInput::Bus(input) => state.step(config, input, keys, &mut out),
-                AnyInput::Job(input) => {
-                    state.job_step_by_built_in_rules(input, &mut StepContext { config, keys, out: &mut out })
-                }
-            }
+            state.step_by_built_in_rules(input.clone(), &mut StepContext { config, keys, out: &mut out });
+            state.end_step(&mut out);
             (state, kept.clone(), out)
         };
         let (own, plain) = (by_rule(&input), built_in(&input));
-        if !are_equal(&own, &plain) {
+        if own != plain {
             self.has_acted.store(true, Ordering::Relaxed);
         }
         // A world delivers a broadcast PONG as a PING, and silence as a lost connection.
-        let tells_apart = |twin: AnyInput| agree(&plain, &built_in(&twin)) && !agree(&own, &by_rule(&twin));
+        let tells_apart = |twin: Input| agree(&plain, &built_in(&twin)) && !agree(&own, &by_rule(&twin));
         // A world takes this step only if a request would help.
-        let asks_again = input == AnyInput::Bus(Input::Timer(Timer::AskForVotesAgain));
+        let asks_again = input == Input::Timer(Timer::AskForVotesAgain);
         // A world takes these steps only if they change the node.
-        let is_skipped = matches!(input, AnyInput::Job(JobInput::Called { .. } | JobInput::Overdue(_)))
+        let is_skipped = matches!(input, Input::Job(JobInput::Called { .. } | JobInput::Overdue(_)))
             && own.0 == *state
             && own.1 == *kept;
-        let has_effects =
-            own.2.0.iter().any(|it| !matches!(it, Effect::Log(_))) || !job_effects(&own).is_empty();
-        let breach = if !are_equal(&own, &by_rule(&input)) {
+        let has_effects = own.2.0.iter().any(|it| !matches!(it, Effect::Log(_)));
+        let breach = if own != by_rule(&input) {
             Some("has two results for one input, so it depends on more than its arguments")
         } else if as_pong(&input).is_some_and(tells_apart) {
             Some("treats a PING and a PONG on an inbound connection differently")
@@ -75,7 +70,7 @@ impl Stepper for Checked {
             Some("does more than to change requests for votes when they are repeated")
         } else if as_silence(&input, state).is_some_and(tells_apart) {
             Some("treats a lost connection and the timer `Silence` of a job differently")
-        } else if !self.has_jobs && (!job_effects(&own).is_empty() || !own.0.jobs().is_empty()) {
+        } else if !self.has_jobs && (own.2.of_jobs().next().is_some() || !own.0.jobs().is_empty()) {
             Some("uses jobs, and no script has an atomic migration")
         } else if is_skipped && has_effects && !agree(&own, &plain) {
             Some("has effects of its own at a call or a time limit that changes nothing in the node")
@@ -90,27 +85,19 @@ impl Stepper for Checked {
 }
 
 /// Returns the input with a PONG in place of a PING on an inbound connection.
-fn as_pong(input: &AnyInput) -> Option<AnyInput> {
-    let AnyInput::Bus(mut pong) = input.clone() else { return None };
+fn as_pong(input: &Input) -> Option<Input> {
+    let mut pong = input.clone();
     let Input::Receive { link: Link::Inbound(_), message, .. } = &mut pong else { return None };
     let Body::Heartbeat { kind: kind @ Heartbeat::Ping, .. } = &mut message.body else { return None };
     *kind = Heartbeat::Pong;
-    Some(AnyInput::Bus(pong))
+    Some(pong)
 }
 
 /// Returns the timer `Silence` in place of a lost connection, if that timer runs.
-fn as_silence(input: &AnyInput, state: &NodeState) -> Option<AnyInput> {
-    let AnyInput::Job(JobInput::ConnectionLost(job)) = *input else { return None };
+fn as_silence(input: &Input, state: &NodeState) -> Option<Input> {
+    let Input::Job(JobInput::ConnectionLost(job)) = *input else { return None };
     let timer = JobTimer::Silence;
-    state.job(&job)?.runs(timer).then_some(AnyInput::Job(JobInput::Timer { job, timer }))
-}
-
-fn job_effects(after: &After) -> &[JobEffect] {
-    &after.0.scratch.jobs.effects
-}
-
-fn are_equal(a: &After, b: &After) -> bool {
-    a == b && job_effects(a) == job_effects(b)
+    state.job(&job)?.runs(timer).then_some(Input::Job(JobInput::Timer { job, timer }))
 }
 
 fn is_request_for_votes(effect: &Effect) -> bool {
@@ -123,11 +110,9 @@ fn agree(a: &After, b: &After) -> bool {
 }
 
 fn agree_apart_from(a: &After, b: &After, is_exempt: fn(&Effect) -> bool) -> bool {
-    let counts = |effect: &&Effect| !is_exempt(effect) && !matches!(effect, Effect::Log(_));
-    let acts = |effect: &&JobEffect| !matches!(effect, JobEffect::Ended { .. });
-    (&a.0, &a.1) == (&b.0, &b.1)
-        && job_effects(a).iter().filter(acts).eq(job_effects(b).iter().filter(acts))
-        && a.2.0.iter().filter(counts).eq(b.2.0.iter().filter(counts))
+    let is_note = |effect: &Effect| matches!(effect, Effect::Log(_) | Effect::Job(JobEffect::Ended { .. }));
+    let counts = |effect: &&Effect| !is_exempt(effect) && !is_note(effect);
+    (&a.0, &a.1) == (&b.0, &b.1) && a.2.0.iter().filter(counts).eq(b.2.0.iter().filter(counts))
 }
 
 /// The property [`Extension::CONDITIONS`](super::Extension::CONDITIONS).

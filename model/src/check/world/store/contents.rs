@@ -2,7 +2,7 @@
 //! called a *content*. Each step of a content is computed once, by `shell.rs`.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
 use super::edit::Edit;
@@ -22,7 +22,6 @@ use crate::check::world::verdict::tried::Answers;
 use crate::config::Config;
 use crate::input::{Input, Timer};
 use crate::message::Message;
-use crate::migration::JobCommand;
 use crate::protocol::election::Validity;
 use crate::protocol::manual_failover::ManualFailover;
 use crate::protocol::own_slots::OwnSlots;
@@ -103,8 +102,6 @@ pub(crate) struct Contents {
     pub(crate) key_slots: Vec<u16>,
     /// The input of each command in the scripts.
     pub(crate) commands: Vec<Input>,
-    /// The commands of atomic migrations, by their numbers. `commands` has placeholders for them.
-    pub(crate) job_commands: BTreeMap<u16, JobCommand>,
     pub(crate) job_inputs: Interner<ForJobs, Mix>,
     /// The calls of hand-overs that a step sends, by its number.
     pub(crate) calls: Table<u32, Box<[Given]>, Mix>,
@@ -157,7 +154,6 @@ impl Contents {
             configs,
             key_slots: scenario.keys.iter().map(|k| k.slot).collect(),
             commands: Vec::new(),
-            job_commands: BTreeMap::new(),
             job_inputs: Interner::new(),
             calls: Table::new(),
             outcomes: Table::new(),

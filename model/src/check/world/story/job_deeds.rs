@@ -10,7 +10,8 @@ use crate::check::world::shell::jobs::ForJobs;
 use crate::check::world::state::{Rest, WorldState};
 use crate::check::world::store::data::{Entry, Labels};
 use crate::check::world::verdict::judge::copy;
-use crate::check::world::{Deed, Move, Step, World, node_id};
+use crate::check::world::{Deed, Move, Step, World};
+use crate::input::Input;
 use crate::migration::{Job, JobCommand, JobEffect, JobInput, JobName, Message, Notice};
 use crate::types::slot::SlotSet;
 
@@ -136,12 +137,12 @@ impl World {
             _ => return None,
         };
         let line = &self.scripts[operator].lines[usize::from(s.operators[operator].at)];
-        let (true, Deed::Command { at, text, refused }) =
-            (line.as_ref().is_some_and(ScriptStep::is_job_command), self.deed(s, step))
+        let Some(ScriptStep::Command { input: Input::Job(JobInput::Command { command, .. }), .. }) = line
         else {
             return None;
         };
-        Some(JobDeed::Command { at, command: self.scenario.job_command(&text, node_id).ok()?, text, refused })
+        let Deed::Command { at, text, refused } = self.deed(s, step) else { return None };
+        Some(JobDeed::Command { at, command: command.clone(), text, refused })
     }
 
     pub(crate) fn deed_of_job_step(&self, s: &Rest, step: JobStep) -> Option<JobDeed> {

@@ -74,7 +74,7 @@ impl Alphabet<'_> {
                 (told.config_epoch, told.slots) = (epoch, claimed);
                 self.add(
                     &format!("the stream of {name} reports {what}"),
-                    Given::Bus(Input::MasterSlots(told.into())),
+                    Given::Input(Input::MasterSlots(told.into())),
                 )
             }
         };
@@ -145,7 +145,7 @@ impl Alphabet<'_> {
 
     pub(super) fn suspicion(&mut self, node: usize) {
         let overdue = Input::Timer(Timer::PongOverdue(self.cluster.id(node)));
-        self.add(&format!("{} does not answer, and is marked PFAIL", NAMES[node]), Given::Bus(overdue));
+        self.add(&format!("{} does not answer, and is marked PFAIL", NAMES[node]), Given::Input(overdue));
     }
 
     pub(super) fn strays_of_bus(&mut self) {
@@ -172,9 +172,9 @@ impl Alphabet<'_> {
         for input in
             [Input::LinkUp { peer, dice }, Input::HeartbeatDue { to: peer, dice }, Input::BeforeSleep]
         {
-            self.add("it sends a heartbeat, or sleeps", Given::Bus(input));
+            self.add("it sends a heartbeat, or sleeps", Given::Input(input));
         }
-        self.add("its data is recent", Given::Bus(Input::Replicated { offset: 0, outdated: false }))
+        self.add("its data is recent", Given::Input(Input::Replicated { offset: 0, outdated: false }))
             .only(|now| !(now.has_left() && now.is_open()));
     }
 
@@ -194,19 +194,19 @@ impl Alphabet<'_> {
         change(&mut header);
         let (link, message) = (Link::Inbound(Some(header.sender)), Box::new(Message { header, body }));
         let input = Input::Receive { link, message, receipt: Receipt::default(), dice: Dice::Least };
-        self.add(&format!("{} sends {words}", NAMES[from]), Given::Bus(input))
+        self.add(&format!("{} sends {words}", NAMES[from]), Given::Input(input))
     }
 
     fn command(&mut self, words: &str, command: Command) -> &mut Letter {
         self.add(
             &format!("an operator sends {words}"),
-            Given::Bus(Input::Command { command, dice: Dice::Least }),
+            Given::Input(Input::Command { command, dice: Dice::Least }),
         )
     }
 
     fn timers(&mut self, timers: impl IntoIterator<Item = Timer>) {
         for timer in timers {
-            self.add(&format!("the timer {timer:?} ends"), Given::Bus(Input::Timer(timer)));
+            self.add(&format!("the timer {timer:?} ends"), Given::Input(Input::Timer(timer)));
         }
     }
 }

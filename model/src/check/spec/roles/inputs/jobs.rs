@@ -1,4 +1,4 @@
-//! The inputs of `job_step`.
+//! The inputs of the jobs.
 
 use super::Alphabet;
 use crate::check::spec::roles::cluster::{Cluster, EPOCH, MASTERS, NAMES, S, T, W, slots};
@@ -22,7 +22,7 @@ impl Alphabet<'_> {
         self.job("it repeats its calls", JobInput::Repeat);
         self.job("its files are past the record", JobInput::TidyUp(job)).only(|now| now.has_caught_up());
         self.job_command("an operator cancels", JobCommand::CancelSlotMigrations);
-        self.add("a replica joins", Given::Bus(Input::ReplicaJoined));
+        self.add("a replica joins", Given::Input(Input::ReplicaJoined));
         let frozen = Message::Frozen { terms: cluster.terms.clone().into(), epoch: Epoch(EPOCH - 1) };
         self.job_stream([Message::SnapshotEof, Message::RequestPause, frozen]);
         self.job_stream(OUTCOMES.map(Message::Decided));
@@ -205,6 +205,6 @@ impl Alphabet<'_> {
     fn job(&mut self, words: &str, input: JobInput) -> &mut Letter {
         let Cluster { terms, other, .. } = self.cluster;
         let words = words.replace(&format!(" {terms}"), "").replace(&format!(" {}", terms.job), "");
-        self.add(&words.replace(other.as_str(), "(of the other job)"), Given::Job(input))
+        self.add(&words.replace(other.as_str(), "(of the other job)"), Given::Input(Input::Job(input)))
     }
 }

@@ -23,8 +23,8 @@ fn the_searches_have_each_kind_of_input() {
     let clusters = RoleSearch::all().into_iter().map(|search| Cluster::new(search, None));
     let all = clusters.flat_map(|cluster| letters(&cluster, &courses(&cluster, 1)).0);
     let inputs = &format!("{:?}", all.map(|letter| letter.given).collect::<Vec<_>>());
-    // These nodes have no views. The worlds of `check::views` give them.
-    assert_eq!(missing::<JobInput>(inputs, "Job("), "View");
+    // These nodes have no views. The worlds of `check::views` give them. Each wait ends by itself here.
+    assert_eq!(missing::<JobInput>(inputs, "Job("), "View ProceedAll");
     assert_eq!(missing::<Call>(inputs, "call: "), "");
     assert_eq!(missing::<Message>(inputs, "message: "), "");
     assert_eq!(missing::<JobTimer>(inputs, "timer: "), "");
@@ -34,7 +34,7 @@ fn the_searches_have_each_kind_of_input() {
     assert_eq!(missing::<JobCommand>(inputs, "command: "), "MigrateSlots DecideAlone");
     assert_eq!(missing::<Command>(inputs, "command: "), "Meet BadSetSlot Forget");
     // A restart has the start and its delay. The others concern only addresses and channels.
-    assert_eq!(missing::<Input>(inputs, "Bus("), "Start Reconfigured Publish");
+    assert_eq!(missing::<Input>(inputs, "Input("), "Start Reconfigured Publish");
     assert_eq!(missing::<Body>(inputs, "body: "), "Publish Module");
     // A FAIL message stands for failure reports, and the node votes in one election.
     assert_eq!(
