@@ -54,6 +54,8 @@ pub enum Command {
     SaveConfig,
     /// `FAILOVER [FORCE|TAKEOVER]`.
     Failover(Failover),
+    /// Valkey's REPLICATE NO ONE. A node refuses it unless it has the switch `replicate_no_one`.
+    ReplicateNoOne,
 }
 
 /// How a replica is to replace its master.
@@ -107,16 +109,7 @@ pub enum CommandError {
     Text(String),
 }
 
-/// Stands for `NO ONE` in [`Command::Replicate`], because the released type has no variant for it. It is a
-/// valid name, so [`Command::parse`] never returns it as an `Err`.
-pub(crate) const NO_ONE: &str = "noone00000000000000000000000000000000000";
-
 impl Command {
-    /// Returns Valkey's `REPLICATE NO ONE`. A node refuses it unless it has the switch `replicate_no_one`.
-    pub fn replicate_no_one() -> Self {
-        Self::Replicate(Err(NO_ONE.into()))
-    }
-
     /// Reads the arguments after `CLUSTER`. The numbers of arguments and the error texts are those
     /// of Redis 7.0.
     ///

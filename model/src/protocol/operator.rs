@@ -4,7 +4,7 @@ use core::net::IpAddr;
 
 use crate::effect::{Effect, Reply, Stamp};
 use crate::input::{Delay, Dice, Timer};
-use crate::protocol::command::{Command, NO_ONE, SetSlot, SlotList};
+use crate::protocol::command::{Command, SetSlot, SlotList};
 use crate::protocol::step::{StepContext, mutation};
 use crate::state::{NodeState, Peer};
 use crate::types::address::{Address, Flags};
@@ -30,7 +30,7 @@ impl NodeState {
             Command::SetSlot { slots, action } => self.set_slots(&slots, &action, dice, cx),
             Command::BadSetSlot(text) => self.bad_set_slot(text),
             Command::Forget(node) => self.forget(&node, cx),
-            Command::Replicate(Err(name)) if &*name == NO_ONE => self.replicate_no_one(cx),
+            Command::ReplicateNoOne => self.replicate_no_one(cx),
             Command::Replicate(node) => self.replicate(&node, cx),
             Command::BumpEpoch => {
                 let word = if self.bump_epoch(cx.config) { "BUMPED" } else { "STILL" };

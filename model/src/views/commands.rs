@@ -27,6 +27,7 @@ impl NodeState {
             Command::Replicate(master) => {
                 master.as_ref().ok().copied() != self.myself().master || self.is_master()
             }
+            Command::ReplicateNoOne => self.myself().master.is_some() || self.is_master(),
             command => matches!(command, Command::Reset { .. }),
         }
     }
@@ -103,7 +104,9 @@ impl NodeState {
             Command::Failover(_) if self.resigns_from().is_some() && !self.is_master() => {
                 "This replica is leaving its shard"
             }
-            Command::Reset { .. } | Command::Replicate(_) if self.leaves_with(command) => {
+            Command::Reset { .. } | Command::Replicate(_) | Command::ReplicateNoOne
+                if self.leaves_with(command) =>
+            {
                 return self.leave_for(command, cx);
             }
             _ => return None,

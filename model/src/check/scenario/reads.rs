@@ -26,7 +26,9 @@ impl Scenario {
 
     pub(crate) fn has_any_replica(&self) -> bool {
         self.nodes.iter().any(|node| node.replica_of.is_some())
-            || self.commands().any(|command| matches!(command, Command::Replicate { .. }))
+            || self
+                .commands()
+                .any(|command| matches!(command, Command::Replicate(_) | Command::ReplicateNoOne))
     }
 
     /// Returns the keys that have existed since the start in each state in which they exist. For

@@ -316,7 +316,7 @@ impl Scenario {
             return Ok(ScriptStep::Command { at, input, text, refusal });
         }
         if words.join(" ").eq_ignore_ascii_case("REPLICATE NO ONE") {
-            let input = Input::Command { command: Command::replicate_no_one(), dice: Dice::Least };
+            let input = Input::Command { command: Command::ReplicateNoOne, dice: Dice::Least };
             return Ok(ScriptStep::Command { at, input, text, refusal });
         }
         let args = self.arguments(&word, &words)?;

@@ -165,7 +165,7 @@ impl NodeState {
             Command::Reset { .. } => {
                 self.handovers().iter().any(|it| is_busy(it) || it.outcome.is_none() || awaits_claim(it))
             }
-            Command::Replicate(_) => self.handovers().iter().any(Handover::is_open),
+            Command::Replicate(_) | Command::ReplicateNoOne => self.handovers().iter().any(Handover::is_open),
             Command::AddSlots(_)
             | Command::DelSlots(_)
             | Command::FlushSlots

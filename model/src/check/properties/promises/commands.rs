@@ -4,7 +4,7 @@ use super::observed::{other, owner, slots};
 use super::roles::share_shard;
 use super::{Kept, Observed, need};
 use crate::effect::{Effect, Reply};
-use crate::protocol::command::{Command, NO_ONE, SlotList};
+use crate::protocol::command::{Command, SlotList};
 use crate::state::ManualFailover;
 use crate::types::id::{Epoch, NodeId};
 use crate::types::slot::Slot;
@@ -43,13 +43,13 @@ pub(super) fn refusals(s: &Observed<'_>) -> Kept {
         Command::Replicate(Ok(id)) => {
             other(s.old, *id).is_some_and(|p| !p.is_replica()) && me.slot_count == 0 && !has_own_keys
         }
-        Command::Replicate(Err(name)) => rules.replicate_no_one && &**name == NO_ONE,
+        Command::ReplicateNoOne => rules.replicate_no_one,
         Command::SetConfigEpoch(epoch) => {
             *epoch >= 0 && s.old.peers().len() == 1 && me.config_epoch == Epoch::ZERO
         }
         Command::Reset { .. } => !has_own_keys,
         Command::BumpEpoch | Command::SaveConfig => true,
-        Command::Forget(Err(_)) | Command::BadSetSlot(_) => false,
+        Command::Forget(Err(_)) | Command::Replicate(Err(_)) | Command::BadSetSlot(_) => false,
         Command::Meet { .. } | Command::SetSlot { .. } | Command::Failover(_) => return Ok(()),
     };
     match s.accepted() {
@@ -83,7 +83,7 @@ pub(super) fn results(s: &Observed<'_>) -> Kept {
             )?;
             need(new.is_replica() && new.master == Some(*id), "does not follow the named master")
         }
-        Command::Replicate(Err(_)) => {
+        Command::ReplicateNoOne => {
             old.master.map_or(need(old == new, "changes although it follows nobody"), |former| {
                 need(
                     !share_shard(s.new, new.id, former) && s.announces(),

@@ -233,7 +233,12 @@ impl<'a> Observed<'a> {
             && self.old.election.stage == Stage::Asking
             && !matches!(
                 self.accepted(),
-                Some(Command::Failover(Failover::Takeover) | Command::Reset { .. } | Command::Replicate(_))
+                Some(
+                    Command::Failover(Failover::Takeover)
+                        | Command::Reset { .. }
+                        | Command::Replicate(_)
+                        | Command::ReplicateNoOne
+                )
             )
             && !self.is_called_master()
             && !self.breaks_circle()

@@ -8,7 +8,7 @@ use crate::config::{Config, NoKeys};
 use crate::effect::{Effect, Effects};
 use crate::input::{Dice, Input, Link, Receipt, Timer};
 use crate::message::{Body, GossipEntry, Header, Heartbeat, Message};
-use crate::protocol::command::{Command, Failover, NO_ONE, SetSlot, SlotList};
+use crate::protocol::command::{Command, Failover, SetSlot, SlotList};
 use crate::protocol::election::Validity;
 use crate::protocol::extensions::Extensions;
 use crate::protocol::own_slots::OwnSlots;
@@ -120,7 +120,7 @@ fn commands(state: &NodeState, stranger: NodeId) -> Vec<Command> {
     let nodes = Vec::from_iter(others(state).map(|p| p.id).chain([state.me(), stranger]));
     let mut all =
         vec![Command::FlushSlots, Command::BumpEpoch, Command::SaveConfig, Command::SetConfigEpoch(9)];
-    all.extend([NO_ONE, "nobody"].map(|name| Command::Replicate(Err(name.into()))));
+    all.extend([Command::ReplicateNoOne, Command::Replicate(Err("nobody".into()))]);
     all.extend([Failover::Force, Failover::Takeover].map(Command::Failover));
     all.push(Command::Meet { ip: ELSEWHERE.into(), port: 7000, cport: 17_000 });
     for yes in [false, true] {

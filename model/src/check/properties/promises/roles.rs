@@ -232,7 +232,7 @@ pub(super) fn promotion(s: &Observed<'_>) -> Kept {
         };
         return need(is_enough, "becomes a master with a lower epoch than its peers have recorded");
     }
-    let is_ordered = matches!(s.accepted(), Some(Command::Reset { .. } | Command::Replicate(Err(_))));
+    let is_ordered = matches!(s.accepted(), Some(Command::Reset { .. } | Command::ReplicateNoOne));
     need(
         !s.is_promoted() || is_ordered || s.replaces_master() || s.is_called_master(),
         "becomes a master without an election",

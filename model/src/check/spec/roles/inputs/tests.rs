@@ -31,8 +31,9 @@ fn the_searches_have_each_kind_of_input() {
     // Only Redis 8 has tasks.
     assert_eq!(missing::<Notice>(inputs, "FromMaster("), "Task View");
     // The duties try MIGRATESLOTS. The theorem excludes FORCE and FORGET, and the nodes are fixed.
+    // The hardened rules refuse REPLICATE NO ONE.
     assert_eq!(missing::<JobCommand>(inputs, "command: "), "MigrateSlots DecideAlone");
-    assert_eq!(missing::<Command>(inputs, "command: "), "Meet BadSetSlot Forget");
+    assert_eq!(missing::<Command>(inputs, "command: "), "Meet BadSetSlot Forget ReplicateNoOne");
     // A restart has the start and its delay. The others concern only addresses and channels.
     assert_eq!(missing::<Input>(inputs, "Input("), "Start Reconfigured Publish");
     assert_eq!(missing::<Body>(inputs, "body: "), "Publish Module");
