@@ -1,8 +1,11 @@
 //! Everything a node can ask its shell to do.
 
+pub(crate) mod job;
+pub(crate) mod view;
+
+use self::job::JobEffect;
 use crate::input::{Delay, Timer};
 use crate::message::Message;
-use crate::migration::JobEffect;
 use crate::note::Note;
 use crate::types::id::NodeId;
 use crate::types::slot::Slot;

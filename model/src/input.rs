@@ -1,9 +1,12 @@
 //! Everything that can happen to a node.
 
+pub(crate) mod job;
+pub(crate) mod view;
+
+use self::job::JobInput;
 use crate::message::Message;
-use crate::migration::JobInput;
-use crate::protocol::command::Command;
 use crate::types::id::NodeId;
+use crate::vocabulary::command::Command;
 
 /// One thing that happened, for [`crate::NodeState::step`]. It includes what the core can't find
 /// out itself: comparisons of times, and random bits.
@@ -67,7 +70,7 @@ pub enum Input {
     /// not taken.
     ReplicaJoined,
     /// My master has reported its slots, in the stream of its data.
-    MasterSlots(Box<crate::protocol::own_slots::OwnSlots>),
+    MasterSlots(Box<crate::vocabulary::own_slots::OwnSlots>),
     /// The replication offset of this node has changed, or the age of its data. A master has
     /// written more to the stream of its data. A replica has executed more of its master's stream.
     Replicated {

@@ -163,6 +163,7 @@ mod state;
 mod text;
 mod types;
 pub mod views;
+mod vocabulary;
 pub mod wire;
 
 pub use config::{Config, EndpointType, Keyspace, NoKeys};
@@ -170,11 +171,9 @@ pub use effect::{Effect, Effects, Reply, Stamp, To};
 pub use input::{Delay, Dice, Input, Link, Receipt, Timer};
 pub use message::{Body, GossipEntry, Header, Heartbeat, Message};
 pub use note::{Denial, Invalid, Note};
-pub use protocol::command::{Command, CommandError, Failover, SetSlot, SlotList, integer, parse_slot};
 pub use protocol::election::{Election, Stage as ElectionStage, Validity};
 pub use protocol::manual_failover::{BEING_REPLACED, ManualFailover};
 pub use protocol::own_rule::{OwnRule, Turn};
-pub use protocol::own_slots::OwnSlots;
 pub use route::{Copied, RequestKind, Route, RouteNode, RouteTable};
 pub use rules::Rules;
 pub use shard::admission::{Admission, Busy, Gap, Objection, Return, Witness};
@@ -188,6 +187,8 @@ pub use types::id::{Epoch, NodeId, ParseNodeIdError};
 pub use types::key_slot::{crc16, hash_tag, key_slot};
 pub use types::shard_id::ShardId;
 pub use types::slot::{SLOTS, Slot, SlotOutOfRange, SlotSet};
+pub use vocabulary::command::{Command, CommandError, Failover, SetSlot, SlotList, integer, parse_slot};
+pub use vocabulary::own_slots::OwnSlots;
 
 #[cfg(feature = "check")]
 pub mod mutation;

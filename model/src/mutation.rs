@@ -1,8 +1,7 @@
 //! Seeded faults: rules of the protocol that are broken on purpose, inside the step. They let tests
 //! see that the checker reports such mistakes.
 
-use crate::effect::{Effect, Stamp, To};
-use crate::input::Timer;
+pub(crate) mod views;
 
 /// One broken rule. It is not a version of the protocol, and no configuration file can set it. A
 /// world or a test sets it in [`crate::Config::mutation`].
@@ -273,24 +272,4 @@ pub enum Mutation {
     ServesLeftSlot,
     /// A master answers reads while a replica replaces it in a manual failover (as in Slotproof 0.1.3).
     ReadsWhileStopped,
-}
-
-impl Mutation {
-    /// Whether a node with this seeded fault leaves out an effect that a rule emits.
-    pub(crate) fn forgets(self, effect: &Effect) -> bool {
-        matches!(
-            (self, effect),
-            (Self::ForgetsToStopWrites, Effect::StopWrites(true))
-                | (Self::ForgetsToResumeWrites, Effect::StopWrites(false))
-                | (Self::ForgetsToArm, Effect::Arm { timer: Timer::ElectionDelay, .. })
-                | (Self::ForgetsToCancel, Effect::Cancel(Timer::ManualFailoverEnds))
-                | (Self::ForgetsToTellReplicas, Effect::TellReplicas)
-                | (Self::ForgetsToAnswer, Effect::Send { to: To::SameLink, .. })
-                | (Self::ForgetsToDisconnect, Effect::Disconnect(_))
-                | (Self::ForgetsRoutes, Effect::RoutesChanged)
-                | (Self::ForgetsToReplicate, Effect::Replicate(_))
-                | (Self::ForgetsNewShard, Effect::JoinedShard)
-                | (Self::ForgetsImportTime, Effect::Stamp { stamp: Stamp::TookOver, .. })
-        )
-    }
 }

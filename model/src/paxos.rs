@@ -6,22 +6,7 @@ use std::collections::BTreeSet;
 use crate::config::Config;
 use crate::protocol::step::mutation;
 use crate::types::id::NodeId;
-
-/// How many ballots a round has. Each voter owns one of them.
-pub(crate) const ROUND: u64 = 256;
-
-/// A value with the number of the ballot that has proposed it.
-pub(crate) type Proposal<V> = (u64, V);
-
-/// A ballot that this node leads.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub(crate) enum Lead<V> {
-    /// It collects promises. The value is the latest proposal that one of them has named.
-    Preparing(Option<Proposal<V>>),
-    /// It collects votes for the proposal that it has accepted itself.
-    Proposing,
-}
+use crate::vocabulary::ballot::{Lead, Proposal, ROUND};
 
 /// What a voter tells a leader.
 pub(crate) enum Answer<V> {

@@ -35,7 +35,7 @@ const SOURCES: &[(&str, &str)] = &[
     ("protocol/replica_migration", include_str!("../protocol/replica_migration.rs")),
     ("protocol/replica_reads", include_str!("../protocol/replica_reads.rs")),
     ("protocol/cluster_state", include_str!("../protocol/cluster_state.rs")),
-    ("protocol/command", include_str!("../protocol/command.rs")),
+    ("vocabulary/command", include_str!("../vocabulary/command.rs")),
     ("protocol/operator", include_str!("../protocol/operator.rs")),
     ("protocol/publish", include_str!("../protocol/publish.rs")),
     ("migration/shared", include_str!("../migration/shared.rs")),

@@ -3,27 +3,14 @@
 //! The rules of the bus do not know the jobs. They only note which slots a claim moves. At the end
 //! of the step, the jobs are compared with what the step has done.
 
-use std::collections::BTreeSet;
-
 use super::Refusal;
-use super::job::{Job, Stage};
-use super::vocabulary::JobEffect;
 use crate::effect::{Effect, Reply};
 use crate::input::Input;
-use crate::protocol::command::Command;
 use crate::protocol::step::StepContext;
 use crate::state::NodeState;
 use crate::types::slot::Slot;
-
-/// What the current step has done that concerns jobs. It is no part of the state.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct JobScratch {
-    pub(crate) effects: Vec<JobEffect>,
-    /// The slots that a claim has moved, ascending, each with whether it was mine.
-    claimed: Vec<(Slot, bool)>,
-    /// The slots whose keys the effects of this step delete.
-    pub(super) emptied: BTreeSet<Slot>,
-}
+use crate::vocabulary::command::Command;
+use crate::vocabulary::job::{Job, Stage};
 
 /// What a node that has jobs remembers from the beginning of a step.
 pub(crate) struct Before {

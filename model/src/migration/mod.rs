@@ -67,6 +67,7 @@
 //!   [`JobInput::Loaded`]. Without it, the node takes the import for lost.
 
 mod bus;
+mod control;
 mod copy;
 mod handover;
 mod job;
@@ -74,14 +75,16 @@ mod redis;
 mod shared;
 mod step;
 mod valkey;
-mod vocabulary;
 mod words;
 
-pub(crate) use bus::JobScratch;
-#[cfg(feature = "check")]
-pub(crate) use handover::Lead;
-pub use handover::{Call, Handover, MAX_RECORDS, MAX_VOTERS, MAX_WITNESSES, Outcome, Terms};
-pub(crate) use job::Jobs;
-pub use job::{Job, JobName, Role, Stage, Wait};
+pub use handover::{MAX_RECORDS, MAX_VOTERS, MAX_WITNESSES};
 use shared::Refusal;
-pub use vocabulary::{End, Export, JobCommand, JobEffect, JobInput, JobTimer, Message, Notice, Task};
+
+pub use crate::effect::job::JobEffect;
+pub use crate::input::job::{Export, JobCommand, JobInput};
+pub use crate::state::jobs::Handover;
+#[cfg(feature = "check")]
+pub(crate) use crate::vocabulary::handover::Lead;
+pub use crate::vocabulary::handover::{Call, Outcome, Terms};
+pub use crate::vocabulary::job::{End, Job, JobName, JobTimer, Role, Stage, Task, Wait};
+pub use crate::vocabulary::stream::{Message, Notice};

@@ -1,12 +1,13 @@
 //! The primitives that all kinds of migration use.
 
-use super::job::{Job, JobName, Stage};
-use super::vocabulary::{End, JobEffect, JobTimer, Message};
+use crate::effect::job::JobEffect;
 use crate::input::Dice;
 use crate::protocol::step::{StepContext, mutation};
 use crate::state::NodeState;
 use crate::types::id::NodeId;
 use crate::types::slot::{Slot, SlotSet};
+use crate::vocabulary::job::{End, Job, JobName, JobTimer, Stage};
+use crate::vocabulary::stream::Message;
 
 impl NodeState {
     /// The jobs that have not ended, sorted by name.

@@ -1,13 +1,15 @@
 //! Gives each input of the jobs to the protocol and the role that it concerns.
 
 use super::handover;
-use super::job::{JobName, Role, Stage};
 use super::shared::{Event, Refusal};
-use super::vocabulary::{JobCommand, JobEffect, JobInput, Message, Notice};
+use crate::effect::job::JobEffect;
 use crate::effect::{Effect, Reply};
 use crate::input::Dice;
+use crate::input::job::{JobCommand, JobInput};
 use crate::protocol::step::{StepContext, mutation};
 use crate::state::NodeState;
+use crate::vocabulary::job::{JobName, Role, Stage};
+use crate::vocabulary::stream::{Message, Notice};
 
 impl NodeState {
     pub(crate) fn step_of_jobs(&mut self, input: JobInput, cx: &mut StepContext<'_>) {

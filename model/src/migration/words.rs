@@ -1,12 +1,14 @@
 //! Commands, messages and notices as the words of RESP requests.
 
-use super::handover::{Outcome, Terms};
-use super::job::JobName;
-use super::vocabulary::{Export, JobCommand, Message, Notice};
-use crate::protocol::command::{CommandError, integer, parse_slot};
+use crate::input::job::{Export, JobCommand};
+use crate::text::fields::{parse_slots, slots_text};
 use crate::types::id::{Epoch, NodeId};
 use crate::types::slot::{SLOTS, Slot, SlotSet};
-use crate::views;
+use crate::vocabulary::command::{CommandError, integer, parse_slot};
+use crate::vocabulary::handover::{Outcome, Terms};
+use crate::vocabulary::job::JobName;
+use crate::vocabulary::stream::{Message, Notice};
+use crate::vocabulary::view::View;
 
 /// The messages that are one word.
 const BARE: [(&str, Message); 8] = [
@@ -121,7 +123,7 @@ impl Notice {
                 Ok(Some(Self::Handover(Box::new(read(terms, Terms::parse)?))))
             }
             [name, view, slots] if is(name, "view") => {
-                let (view, slots) = (read(view, views::View::parse)?, read(slots, views::parse_slots)?);
+                let (view, slots) = (read(view, View::parse)?, read(slots, parse_slots)?);
                 Ok(Some(Self::View { view: Box::new(view), slots }))
             }
             [name, job] if is(name, "copied") => {
@@ -152,7 +154,7 @@ impl Notice {
             Self::Handover(terms) => Some(split(&format!("TERMS {terms}"))),
             Self::Settled { job, outcome } => Some(split(&format!("SETTLED {job} {outcome}"))),
             Self::Copied(job) => Some(split(&format!("COPIED {job}"))),
-            Self::View { view, slots } => Some(split(&format!("VIEW {view} {}", views::slots_text(slots)))),
+            Self::View { view, slots } => Some(split(&format!("VIEW {view} {}", slots_text(slots)))),
             Self::Task(_) => None,
         }
     }

@@ -1,11 +1,11 @@
 //! Epochs that a node takes without a vote.
 
 use crate::config::Config;
-use crate::protocol::command::{Command, SetSlot};
 use crate::protocol::step::{StepContext, mutation};
 use crate::rules::Rules;
 use crate::state::{NodeState, Peer};
 use crate::types::id::{Epoch, NodeId};
+use crate::vocabulary::command::{Command, SetSlot};
 
 impl NodeState {
     /// Returns the masters whose epochs this node must know before it executes a command. The shell

@@ -19,12 +19,12 @@ use crate::effect::{Effect, To};
 use crate::input::{Delay, Dice, Timer};
 use crate::message::{Body, Header, Heartbeat, Message};
 use crate::note::Note;
-use crate::protocol::command::Failover;
 use crate::protocol::step::{StepContext, mutation};
 use crate::rules::Rules;
 pub use crate::state::ManualFailover;
 use crate::state::NodeState;
 use crate::types::id::NodeId;
+use crate::vocabulary::command::Failover;
 
 /// The error with which a master refuses to change its slots while a replica is about to replace
 /// it, without `-ERR `.

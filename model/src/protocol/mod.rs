@@ -3,7 +3,6 @@
 //! rule, and the worlds that show it.
 
 pub(crate) mod cluster_state;
-pub(crate) mod command;
 pub(crate) mod election;
 pub(crate) mod empty_shard;
 pub(crate) mod epochs;

@@ -4,11 +4,11 @@
 use std::collections::BTreeMap;
 
 use crate::input::Input;
-use crate::protocol::own_slots::OwnSlots;
 use crate::protocol::step::StepContext;
 use crate::state::NodeState;
 use crate::types::id::{Epoch, NodeId};
 use crate::types::slot::Slot;
+use crate::vocabulary::own_slots::OwnSlots;
 
 impl NodeState {
     /// Unwraps an [`Input::FromMaster`], and notes that the step has come in the replication stream.

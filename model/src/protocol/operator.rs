@@ -4,12 +4,12 @@ use core::net::IpAddr;
 
 use crate::effect::{Effect, Reply, Stamp};
 use crate::input::{Delay, Dice, Timer};
-use crate::protocol::command::{Command, SetSlot, SlotList};
 use crate::protocol::step::{StepContext, mutation};
 use crate::state::{NodeState, Peer};
 use crate::types::address::{Address, Flags};
 use crate::types::id::{Epoch, NodeId};
 use crate::types::slot::{Slot, SlotSet};
+use crate::vocabulary::command::{Command, SetSlot, SlotList};
 
 /// The error text of a refused command, without `-ERR `.
 type Refusal = Box<str>;

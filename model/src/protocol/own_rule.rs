@@ -8,15 +8,17 @@ use std::hash::Hash;
 use std::sync::Arc;
 
 use crate::config::{Config, Keyspace};
+use crate::effect::job::JobEffect;
 use crate::effect::{Effect, Effects, To};
+use crate::input::job::JobInput;
 use crate::input::{Dice, Input, Link, Timer};
 use crate::message::{Body, Heartbeat, Message};
-use crate::migration::{self, JobEffect, JobInput};
 use crate::protocol::step::StepContext;
 use crate::state::own_rule::{Around, Attached, Kept, Stepper};
 use crate::state::{NodeState, Todo};
 use crate::types::id::{Epoch, NodeId};
 use crate::types::slot::Slot;
+use crate::vocabulary::stream;
 
 /// The id of the module messages that [`Turn::send_own`] sends.
 const OWN_MESSAGE: [u8; 8] = *b"own-rule";
@@ -358,7 +360,7 @@ pub(crate) fn is_for_own_rule(input: &Input) -> bool {
             | Input::Reconfigured
             | Input::ReplicaJoined
             | Input::Job(DataRefused(_) | Flushed | ProceedAll | Repeat | Tidy | TidyUp(_) | View(_))
-            | Input::Job(Received { message: migration::Message::Ack, .. })
+            | Input::Job(Received { message: stream::Message::Ack, .. })
     )
 }
 

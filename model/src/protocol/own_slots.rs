@@ -19,32 +19,14 @@ use std::collections::BTreeMap;
 use crate::effect::{Effect, Stamp};
 use crate::input::{Arrival, Dice, Input, Receipt};
 use crate::note::Note;
-use crate::protocol::command::{Command, SetSlot};
 use crate::protocol::step::{StepContext, mutation};
 use crate::rules::Rules;
 use crate::state::NodeState;
 use crate::text::nodes_conf;
 use crate::types::id::{Epoch, NodeId};
-use crate::types::slot::{Slot, SlotSet};
-
-/// The slots of a master, as it sees them itself.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub struct OwnSlots {
-    /// The master.
-    pub node: NodeId,
-    /// Its config epoch.
-    pub config_epoch: Epoch,
-    /// The slots that it owns.
-    pub slots: SlotSet,
-    /// The slots that it gives away, each with its target.
-    pub migrating: BTreeMap<Slot, NodeId>,
-    /// The slots that it imports, each with its source. The source is the master itself if it is
-    /// about to take the slot ([`NodeState::own_slots_before`]).
-    pub importing: BTreeMap<Slot, NodeId>,
-    /// Its replicas that announce more data than it has written, each with that offset.
-    pub false_offsets: BTreeMap<NodeId, u64>,
-}
+use crate::types::slot::Slot;
+use crate::vocabulary::command::{Command, SetSlot};
+use crate::vocabulary::own_slots::OwnSlots;
 
 /// Writes the node, its config epoch, and its slots with the open ones, as in a line of nodes.conf.
 /// Each false offset follows as `!replica:offset`.

@@ -4,10 +4,10 @@
 //! ahead of the other. If they may disagree about a slot, the replica sends a READONLY client to its master.
 
 use crate::config::Config;
-use crate::protocol::own_slots::OwnSlots;
 use crate::protocol::step::mutation;
 use crate::state::NodeState;
 use crate::types::slot::{Slot, SlotSet};
+use crate::vocabulary::own_slots::OwnSlots;
 
 impl NodeState {
     /// Returns the slots for which this replica redirects a READONLY client, although it may still have its

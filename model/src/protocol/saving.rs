@@ -23,11 +23,13 @@
 
 use crate::config::{Config, Keyspace};
 use crate::effect::{Effect, Effects, Reply};
-use crate::input::Input;
-use crate::migration::{JobInput, JobName, Notice};
+use crate::input::job::JobInput;
+use crate::input::{Input, view};
 use crate::protocol::step::{StepContext, mutation};
 use crate::state::{NodeState, Promise};
-use crate::views;
+use crate::vocabulary::job::JobName;
+use crate::vocabulary::stream::Notice;
+use crate::vocabulary::view_call;
 
 /// What becomes of a step that cannot be saved.
 #[derive(Clone, Copy, PartialEq)]
@@ -48,7 +50,7 @@ impl Unsaved {
             Input::Job(
                 JobInput::FromMaster(Notice::Settled { .. } | Notice::View { .. })
                 | JobInput::Loaded(_)
-                | JobInput::View(views::Input::Called(_, views::Call::Chosen(_))),
+                | JobInput::View(view::Input::Called(_, view_call::Call::Chosen(_))),
             ) => Self::Kept,
             Input::Job(
                 JobInput::Received { job, .. } | JobInput::Proceed(job) | JobInput::Voters { job, .. },

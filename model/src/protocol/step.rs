@@ -2,8 +2,8 @@
 
 use crate::config::{Config, Keyspace};
 use crate::effect::{Effect, Effects};
+use crate::input::job::JobInput;
 use crate::input::{Arrival, Delay, Input, Timer};
-use crate::migration::JobInput;
 use crate::protocol::own_rule::is_for_own_rule;
 use crate::state::{NodeState, Promise};
 
@@ -251,6 +251,27 @@ impl NodeState {
 fn forget_effects(config: &Config, start: usize, out: &mut Effects) {
     if let Some(mutation) = config.mutation {
         let step = out.0.split_off(start);
-        out.0.extend(step.into_iter().filter(|effect| !mutation.forgets(effect)));
+        out.0.extend(step.into_iter().filter(|effect| !is_forgotten(mutation, effect)));
     }
+}
+
+/// Whether a seeded fault leaves this effect out of each step.
+#[cfg(feature = "check")]
+fn is_forgotten(mutation: crate::mutation::Mutation, effect: &Effect) -> bool {
+    use crate::effect::{Stamp, To};
+    use crate::mutation::Mutation;
+    matches!(
+        (mutation, effect),
+        (Mutation::ForgetsToStopWrites, Effect::StopWrites(true))
+            | (Mutation::ForgetsToResumeWrites, Effect::StopWrites(false))
+            | (Mutation::ForgetsToArm, Effect::Arm { timer: Timer::ElectionDelay, .. })
+            | (Mutation::ForgetsToCancel, Effect::Cancel(Timer::ManualFailoverEnds))
+            | (Mutation::ForgetsToTellReplicas, Effect::TellReplicas)
+            | (Mutation::ForgetsToAnswer, Effect::Send { to: To::SameLink, .. })
+            | (Mutation::ForgetsToDisconnect, Effect::Disconnect(_))
+            | (Mutation::ForgetsRoutes, Effect::RoutesChanged)
+            | (Mutation::ForgetsToReplicate, Effect::Replicate(_))
+            | (Mutation::ForgetsNewShard, Effect::JoinedShard)
+            | (Mutation::ForgetsImportTime, Effect::Stamp { stamp: Stamp::TookOver, .. })
+    )
 }

@@ -19,10 +19,10 @@
 //! - **Seeded faults**: `ConfirmsAtTimeLimit` (S6m), `OneReplicaSuffices` (S6m)
 
 use crate::config::Config;
-use crate::protocol::command::{Command, SetSlot};
 use crate::protocol::step::mutation;
 use crate::state::NodeState;
 use crate::types::id::NodeId;
+use crate::vocabulary::command::{Command, SetSlot};
 
 /// A reply that relies on a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -8,11 +8,14 @@
 
 use super::lineage::{Lineage, Stream};
 use super::origin::{Origin, progress};
-use crate::migration::{Handover, JobName, Notice, Outcome, Role};
 use crate::state::NodeState;
+use crate::state::jobs::Handover;
 use crate::types::files::Progress;
 use crate::types::id::Epoch;
 use crate::types::slot::SlotSet;
+use crate::vocabulary::handover::Outcome;
+use crate::vocabulary::job::{JobName, Role};
+use crate::vocabulary::stream::Notice;
 
 impl NodeState {
     /// Returns the imports whose journals a start may load, in the order of their moves.

@@ -1,8 +1,8 @@
 //! Who is served while a node has not joined its cluster, and where a blocked client goes.
 
-use crate::protocol::command::Command;
 use crate::route::{RequestKind, Route, RouteTable};
 use crate::types::key_slot::key_slot;
+use crate::vocabulary::command::Command;
 
 /// What a node does that has not joined, or a server that loads data.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

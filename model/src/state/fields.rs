@@ -88,7 +88,7 @@ node_state! {
         /// Whether I may ask for votes although I am outdated, because I have only changed my shard.
         stands_without_data: bool, since 17;
         /// My atomic slot migrations. Worlds with one have no exchangeable nodes.
-        jobs: crate::migration::Jobs, since 17 => kept;
+        jobs: super::jobs::Jobs, since 17 => kept;
         /// The shard ids that I have heard or drawn ([`NodeState::shard_of`]).
         shards: BTreeMap<NodeId, ShardId>, since 17;
         /// How many further shard ids I have drawn for myself.
@@ -98,9 +98,9 @@ node_state! {
         /// The slots that I was migrating when I was replaced, until my new master reports its slots.
         left_open: BTreeSet<Slot>, since 21;
         /// The views of linearizable shards. Worlds with one have no exchangeable nodes.
-        views: Option<Box<crate::views::Views>>, since 21 => kept;
+        views: Option<Box<super::views::Views>>, since 21 => kept;
         /// How far the files of the members of my view go.
-        comparison: Option<Box<crate::views::Comparison>>, since 22 => kept;
+        comparison: Option<Box<super::views::Comparison>>, since 22 => kept;
     }
 
     // Traces and digests leave these out. They have their default values in a new node.

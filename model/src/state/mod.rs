@@ -12,6 +12,7 @@ mod node_state;
 pub(crate) mod digest;
 mod failover;
 mod fields;
+pub(crate) mod jobs;
 pub(crate) mod own_rule;
 mod peer;
 #[cfg(feature = "serde")]
@@ -20,6 +21,7 @@ mod saved;
 mod shortcuts;
 mod slots;
 pub(crate) mod value;
+pub(crate) mod views;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -72,7 +74,7 @@ pub(crate) struct Scratch {
     pub(crate) shortcuts: Shortcuts,
     pub(crate) routes_changed: bool,
     pub(crate) promise: Promise,
-    pub(crate) jobs: crate::migration::JobScratch,
+    pub(crate) jobs: jobs::JobScratch,
     /// Whether this step ends with a heartbeat to all nodes about slots that I have taken.
     pub(crate) announces_slots: bool,
     /// Whether I have taken a config epoch without a vote in this step, or follow another master.

@@ -33,3 +33,13 @@ pub(crate) fn parse_ranges(text: &str) -> Option<SlotSet> {
     }
     Some(slots)
 }
+
+/// Like [`ranges`], with a word for the empty set.
+pub(crate) fn slots_text(slots: &SlotSet) -> String {
+    if slots.is_empty() { "none".into() } else { ranges(slots) }
+}
+
+/// Reads what [`slots_text`] has written.
+pub(crate) fn parse_slots(text: &str) -> Option<SlotSet> {
+    if text == "none" { Some(SlotSet::new(SLOTS)) } else { parse_ranges(text) }
+}

@@ -3,13 +3,16 @@
 //! Only a member leads a ballot, and it proposes itself as the master. Its promise ends its confirmations, so
 //! the old master answers nothing that it lacks.
 
-use super::state::{MAX_SHARDS, Record, Standing};
-use super::view::{MAX_MEMBERS, Member, Stamp, View};
-use super::vocabulary::{Call, Plan, Resignation};
-use crate::paxos::{Answer, Lead, Proposal};
+use super::state::MAX_SHARDS;
+use super::view::MAX_MEMBERS;
+use crate::paxos::Answer;
 use crate::protocol::step::StepContext;
 use crate::state::NodeState;
+use crate::state::views::{Record, Standing};
 use crate::types::id::NodeId;
+use crate::vocabulary::ballot::{Lead, Proposal};
+use crate::vocabulary::view::{Member, Stamp, View};
+use crate::vocabulary::view_call::{Call, Plan, Resignation};
 
 impl NodeState {
     /// Begins a ballot above all that I know. My stream has the offset `fence`.

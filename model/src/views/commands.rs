@@ -1,18 +1,20 @@
 //! What an operator may do at a node of a linearizable shard.
 
-use super::state::Inquiry;
-use super::view::{Stamp, View};
-use super::vocabulary::{Call, Input, Resignation};
 use crate::config::{Config, Keyspace};
 use crate::effect::{Effect, Effects, Reply};
 use crate::input::Dice;
-use crate::migration::{Outcome, Role};
+use crate::input::view::Input;
 use crate::note::Note;
-use crate::protocol::command::{Command, Failover, SetSlot};
 use crate::protocol::step::StepContext;
 use crate::state::NodeState;
+use crate::state::views::Inquiry;
 use crate::types::id::NodeId;
 use crate::types::slot::{Slot, SlotSet};
+use crate::vocabulary::command::{Command, Failover, SetSlot};
+use crate::vocabulary::handover::Outcome;
+use crate::vocabulary::job::Role;
+use crate::vocabulary::view::{Stamp, View};
+use crate::vocabulary::view_call::{Call, Resignation};
 
 const KEY_BY_KEY: &str = "A linearizable shard moves no slot key by key, because a crash could bring deleted keys \
     back. Use `slotproof cluster reshard`, or CLUSTER MIGRATESLOTS";

@@ -4,49 +4,12 @@
 //! But a volume can lose such writes while the machine runs on. So that copy is *unproven*, and leads no ballot
 //! before it has heard that no other member has more (`compare.spec`).
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use super::view::{Stamp, View};
-use super::vocabulary::Call;
 use crate::state::NodeState;
-use crate::state::digest::Hash;
-use crate::state::value::Digested;
+use crate::state::views::{Comparison, Restart};
 use crate::types::files::Progress;
 use crate::types::id::NodeId;
-
-/// What a node knows of its own files and those of its peers.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub(crate) struct Comparison {
-    /// Present from my start as one of several members until I stand, or am that no more. It is saved, because
-    /// the files go on after a start, and the next start could not tell how far they went.
-    pub(super) restart: Option<Restart>,
-    /// The last answer of each node that I have asked.
-    pub(super) reports: BTreeMap<NodeId, Report>,
-    /// The nodes that wait for my answer.
-    askers: BTreeSet<NodeId>,
-}
-
-/// What a member has found at its start.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub(super) struct Restart {
-    pub(super) reach: Option<Progress>,
-    /// Whether all that it had confirmed has had an fsync.
-    pub(super) is_proven: bool,
-}
-
-/// How far the data of a node goes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub struct Report {
-    /// The latest view that it knows of its shard.
-    pub(crate) of: Stamp,
-    /// Absent if it is no member of that view, or if its files do not say how far they go.
-    pub(crate) reach: Option<Progress>,
-    /// Whether it has restarted, and compares too.
-    pub(crate) has_restarted: bool,
-}
+use crate::vocabulary::view::{Stamp, View};
+use crate::vocabulary::view_call::{Call, Report};
 
 impl NodeState {
     pub(super) fn comparison_mut(&mut self) -> &mut Comparison {
@@ -162,16 +125,5 @@ impl NodeState {
         let Some(mut it) = self.comparison.take() else { return };
         it.reports.retain(|id, _| self.peer(id).is_some());
         self.comparison = Some(it).filter(|it| **it != Comparison::default());
-    }
-}
-
-impl Digested for Box<Comparison> {
-    fn add_to(&self, h: &mut Hash) {
-        let reach = |it: Option<Progress>| it.map(|it| (it.history, it.offset));
-        self.restart.map(|it| (reach(it.reach), it.is_proven)).add_to(h);
-        for (id, it) in &self.reports {
-            ((*id, (it.of.shard, it.of.number)), (reach(it.reach), it.has_restarted)).add_to(h);
-        }
-        self.askers.add_to(h);
     }
 }

@@ -1,13 +1,13 @@
 //! The first view of a shard. A master with slots needs the consent of each node, because until then the
 //! ordinary rules can give its slots to another one (`first.spec`).
 
-use super::state::Founding;
-use super::view::{Stamp, View};
-use super::vocabulary::Call;
 use crate::protocol::step::StepContext;
+use crate::state::views::Founding;
 use crate::state::{ManualFailover, NodeState};
 use crate::types::id::NodeId;
 use crate::types::slot::{Slot, SlotSet};
+use crate::vocabulary::view::{Stamp, View};
+use crate::vocabulary::view_call::Call;
 
 impl NodeState {
     /// Whether a move or a failover could change the owner of a slot that I know of.

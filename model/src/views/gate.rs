@@ -6,11 +6,11 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::view::{Member, Stamp};
 use crate::shard::commit::LeastReplicas;
 use crate::shard::durability::{DurableOffset, Log};
 use crate::state::NodeState;
 use crate::types::id::NodeId;
+use crate::vocabulary::view::{Member, Stamp};
 
 /// The greatest number of marks that wait. A further one takes the place of the last.
 const MAX_MARKS: usize = 4096;

@@ -1,25 +1,16 @@
 //! What elections, hand-overs, replication and a start ask the views.
 
-use super::vocabulary::{Effect, Resignation, Ticket};
 use crate::config::Config;
+use crate::effect::view::Effect;
+use crate::input::view::Files;
 use crate::message::Header;
-use crate::migration::{JobName, Role, Terms};
 use crate::shard::admission::{Admission, Objection};
 use crate::state::{NodeState, Peer};
 use crate::types::id::NodeId;
 use crate::types::slot::Slot;
-
-/// What a start has found out about its data files.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub struct Files {
-    /// The name of the copy that the loaded append-only file has, or 0.
-    pub copy: u64,
-    /// The boot id of the machine, or 0 if it has none.
-    pub boot: u32,
-    /// Whether a peer knows of newer files.
-    pub are_old: bool,
-}
+use crate::vocabulary::handover::Terms;
+use crate::vocabulary::job::{JobName, Role};
+use crate::vocabulary::view_call::{Resignation, Ticket};
 
 /// Returns whether a node of a linearizable shard joins in spite of this decision, and whether that shows old
 /// files. It neither copies its replica nor waits for it: the view says which data counts, and others need its

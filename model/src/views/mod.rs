@@ -5,7 +5,7 @@
 //!
 //! | file | what it holds |
 //! |---|---|
-//! | `view.rs`, `state.rs`, `vocabulary.rs`, `text.rs` | what a node saves, gets and sends |
+//! | `view.rs`, `state.rs`, `text.rs` | quorums; what a node remembers, and its text |
 //! | `gate.rs` | when a reply may leave, and what a replica confirms |
 //! | `ballots.rs`, `voters.rs` | the choice of the next view |
 //! | `compare.rs` | which restarted member may lead a ballot |
@@ -40,8 +40,6 @@ mod gate;
 mod guards;
 mod info;
 #[cfg(feature = "check")]
-mod mistake;
-#[cfg(feature = "check")]
 mod probe;
 mod roles;
 mod state;
@@ -50,22 +48,20 @@ mod step;
 mod stop;
 mod text;
 mod view;
-mod vocabulary;
 mod voters;
 mod watch;
 
-pub(crate) use compare::Comparison;
-pub use compare::Report;
 pub use gate::{Confirmation, Confirmer, Duty, Gate};
-pub use guards::{Files, joins_at_once};
+pub use guards::joins_at_once;
 pub use info::Membership;
 #[cfg(feature = "check")]
-pub use mistake::Mistake;
-#[cfg(feature = "check")]
 pub(crate) use probe::Vote;
-pub(crate) use state::Views;
-pub use stop::Stop;
-pub(crate) use text::{parse_slots, slots_text};
-pub use view::{Member, Stamp, View};
-pub use vocabulary::{Call, Effect, Input, Plan, Resignation, Status, Ticket};
 pub use watch::{Facts, Feed, Watch};
+
+pub use crate::effect::view::Effect;
+pub use crate::input::view::{Files, Input};
+#[cfg(feature = "check")]
+pub use crate::mutation::views::Mistake;
+pub use crate::state::views::Stop;
+pub use crate::vocabulary::view::{Member, Stamp, View};
+pub use crate::vocabulary::view_call::{Call, Plan, Report, Resignation, Status, Ticket};

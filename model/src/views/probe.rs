@@ -1,10 +1,10 @@
 //! What the checker reads of the views.
 
-use super::view::View;
-use super::vocabulary::Call;
 use crate::state::NodeState;
 use crate::types::id::NodeId;
 use crate::types::slot::Slot;
+use crate::vocabulary::view::View;
+use crate::vocabulary::view_call::Call;
 
 /// What a voter has saved of one shard.
 #[derive(Clone, Copy)]

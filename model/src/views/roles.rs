@@ -3,16 +3,19 @@
 //! The table of nodes follows both. So no heartbeat and no UPDATE makes a node serve a slot, give it up, or
 //! delete its keys.
 
-use super::state::Views;
-use super::view::View;
-use super::vocabulary::{self, Resignation, Ticket};
-use crate::effect::Effect;
+use crate::effect::job::JobEffect;
+use crate::effect::{Effect, view};
 use crate::input::Dice;
-use crate::migration::{JobEffect, Notice, Role, Terms};
 use crate::protocol::step::StepContext;
 use crate::state::NodeState;
+use crate::state::views::Views;
 use crate::types::id::{Epoch, NodeId};
 use crate::types::slot::{Slot, SlotSet};
+use crate::vocabulary::handover::Terms;
+use crate::vocabulary::job::Role;
+use crate::vocabulary::stream::Notice;
+use crate::vocabulary::view::View;
+use crate::vocabulary::view_call::{Resignation, Ticket};
 
 impl NodeState {
     /// Makes my role and my table agree with my view and my copy. Each step ends with this.
@@ -252,7 +255,7 @@ impl NodeState {
         if epoch >= self.myself().config_epoch {
             let rival = &mut self.views_mut().rival_epoch;
             if core::mem::replace(rival, (*rival).max(Some(epoch))).is_none() {
-                self.emit_for_view(vocabulary::Effect::AwaitGate(Ticket::Outbid));
+                self.emit_for_view(view::Effect::AwaitGate(Ticket::Outbid));
             }
         }
         true

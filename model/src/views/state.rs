@@ -1,99 +1,21 @@
-//! What a node remembers of views.
+//! Reads and changes what a node remembers of views.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use super::stop::Stop;
-use super::view::{Member, View};
-use super::vocabulary::{Call, Effect, Plan, Resignation, Status};
-use crate::migration::{JobEffect, JobName};
-use crate::paxos::{Ballots, Lead, Proposal};
+use crate::effect::job::JobEffect;
+use crate::effect::view::Effect;
+use crate::paxos::Ballots;
 use crate::state::NodeState;
 use crate::state::digest::Hash;
 use crate::state::value::Digested;
+use crate::state::views::{Record, Views};
 use crate::types::address::Flags;
-use crate::types::id::{Epoch, NodeId};
-use crate::types::slot::SlotSet;
+use crate::types::id::NodeId;
+use crate::vocabulary::view::{Member, View};
+use crate::vocabulary::view_call::Call;
 
 /// The greatest number of shards of which a node keeps a view.
 pub(super) const MAX_SHARDS: usize = 2048;
-
-/// All that a node remembers of views. A node that has never heard of one has none of this.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub(crate) struct Views {
-    pub(super) is_wanted: bool,
-    /// The name of my copy, or 0. The files have it too.
-    pub(super) copy: u64,
-    /// See [`super::Input::Boot`].
-    pub(super) boot: Option<u32>,
-    /// The shard whose views give me my role.
-    pub(super) shard: Option<u64>,
-    /// The slots of my copy. A replica has them from the stream of its master.
-    pub(super) slots: Option<SlotSet>,
-    pub(super) records: BTreeMap<u64, Record>,
-    /// The first views that I have consented to and not heard of, each with its founder and its slots.
-    pub(super) consents: BTreeMap<u64, (NodeId, SlotSet)>,
-
-    // A restart loses the other fields.
-    pub(super) statuses: BTreeMap<NodeId, Status>,
-    pub(super) resignation: Option<Resignation>,
-    pub(super) standing: Option<Standing>,
-    pub(super) founding: Option<Founding>,
-    pub(super) inquiry: Option<Inquiry>,
-    /// The hand-overs whose terms have passed my gate.
-    pub(super) passed: BTreeSet<JobName>,
-    /// The greatest epoch at which another node claims my slots, while I wait for my gate.
-    pub(super) rival_epoch: Option<Epoch>,
-    /// The master that I follow when I have left my shard.
-    pub(super) next_master: Option<NodeId>,
-    /// Whether my stream lacks my view or my slots.
-    pub(super) is_untold: bool,
-    /// What my routes and my log have.
-    pub(super) stop: Option<Stop>,
-    #[cfg(feature = "check")]
-    #[serde(skip)]
-    pub(crate) mistake: Option<super::Mistake>,
-}
-
-/// The latest view that a node knows of a shard, and its part in the choice of the next one.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub(super) struct Record {
-    pub(super) view: View,
-    pub(super) promised: u64,
-    pub(super) accepted: Option<Proposal<View>>,
-    pub(super) lead: Option<Lead<View>>,
-    pub(super) heard: BTreeSet<NodeId>,
-}
-
-/// My ballot, until I propose a view.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub(super) struct Standing {
-    /// Its `adds` are the replicas that have not caught up yet.
-    pub(super) plan: Plan,
-    /// The offset of my stream at my promise. I have confirmed nothing behind it.
-    pub(super) fence: i64,
-    pub(super) added: Vec<Member>,
-}
-
-/// My attempt at a first view.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub(super) struct Founding {
-    pub(super) shard: u64,
-    pub(super) slots: SlotSet,
-    pub(super) consenting: BTreeSet<NodeId>,
-}
-
-/// What other nodes have told me before a TAKEOVER.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub(super) struct Inquiry {
-    pub(super) heard: BTreeSet<NodeId>,
-    pub(super) number: u64,
-    pub(super) elsewhere: SlotSet,
-}
 
 impl Record {
     pub(super) fn new(view: View) -> Self {

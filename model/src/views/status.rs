@@ -1,9 +1,9 @@
 //! How views spread. Each node tells its peers which views it knows, and gets those that it lacks.
 
-use super::view::Stamp;
-use super::vocabulary::{Call, Resignation, Status};
 use crate::state::NodeState;
 use crate::types::id::NodeId;
+use crate::vocabulary::view::Stamp;
+use crate::vocabulary::view_call::{Call, Resignation, Status};
 
 /// The greatest number of views that a status names.
 pub(super) const MAX_KNOWN: usize = 4;

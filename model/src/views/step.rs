@@ -1,9 +1,10 @@
 //! Gives each input of the views to its rule.
 
-use super::vocabulary::{Call, Input, Ticket};
+use crate::input::view::Input;
 use crate::protocol::step::StepContext;
 use crate::state::NodeState;
 use crate::types::id::NodeId;
+use crate::vocabulary::view_call::{Call, Ticket};
 
 impl NodeState {
     pub(crate) fn view_input(&mut self, input: Input, cx: &mut StepContext<'_>) {

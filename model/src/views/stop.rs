@@ -2,29 +2,11 @@
 
 use core::fmt;
 
-use super::view::View;
-use super::vocabulary::Resignation;
 use crate::state::NodeState;
+use crate::state::views::Stop;
 use crate::types::id::NodeId;
-
-/// The reason for which a shard answers no request for keys.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-#[non_exhaustive]
-pub enum Stop {
-    /// This master waits for its successor.
-    Resigned(Resignation),
-    /// This master has lost its copy, or does not know the node that has replaced it. A member is left.
-    Replaced,
-    /// No member runs. This one is down, and may come back with its copy.
-    MemberDown(NodeId),
-    /// Each member has lost its copy or was forgotten. The value is the last master.
-    NoMember(NodeId),
-    /// A member is down, and too few voters are within reach to go on without it.
-    NoQuorum,
-    /// This member has restarted with writes that had no fsync. The other one may have more, and does not take over.
-    Unproven(NodeId),
-}
+use crate::vocabulary::view::View;
+use crate::vocabulary::view_call::Resignation;
 
 impl Stop {
     /// Returns a word for programs.

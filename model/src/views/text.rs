@@ -14,18 +14,17 @@
 
 use core::fmt;
 
-use super::compare::{Report, Restart};
 use super::gate::Confirmation;
-use super::state::{MAX_SHARDS, Record, Views};
+use super::state::MAX_SHARDS;
 use super::status::MAX_KNOWN;
-use super::view::{Masters, Member, Stamp, View};
-use super::vocabulary::{Call, Status};
 use crate::message::Body;
 use crate::state::NodeState;
-use crate::text::fields::{fields, optional, or_dash, parse_ranges, ranges};
+use crate::state::views::{Record, Restart, Views};
+use crate::text::fields::{fields, optional, or_dash, parse_slots, slots_text};
 use crate::types::files::Progress;
 use crate::types::id::{Epoch, NodeId};
-use crate::types::slot::{SLOTS, SlotSet};
+use crate::vocabulary::view::{Masters, Member, Stamp, View};
+use crate::vocabulary::view_call::{Call, Report, Status};
 
 /// The id of the module messages that carry calls. Other servers and older releases ignore them.
 const MODULE: [u8; 8] = *b"Slotvws\0";
@@ -53,14 +52,6 @@ fn progress(text: &str) -> Option<Progress> {
 
 fn list<T: fmt::Display>(items: impl IntoIterator<Item = T>) -> String {
     items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(",")
-}
-
-pub(crate) fn slots_text(slots: &SlotSet) -> String {
-    if slots.is_empty() { "none".into() } else { ranges(slots) }
-}
-
-pub(crate) fn parse_slots(text: &str) -> Option<SlotSet> {
-    if text == "none" { Some(SlotSet::new(SLOTS)) } else { parse_ranges(text) }
 }
 
 impl fmt::Display for Stamp {

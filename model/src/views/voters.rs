@@ -1,8 +1,9 @@
 //! Who votes on the successor of a view, and with which weight. Safety holds for any choice.
 
-use super::view::{MAX_VOTERS, Masters, View};
+use super::view::MAX_VOTERS;
 use crate::state::NodeState;
 use crate::types::id::NodeId;
+use crate::vocabulary::view::{Masters, View};
 
 /// Fewer voters could not replace a member.
 pub(super) const LEAST_VOTERS: usize = 3;

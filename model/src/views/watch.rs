@@ -5,17 +5,19 @@
 use std::collections::BTreeMap;
 
 use super::gate::Gate;
-use super::state::{Record, Views};
-use super::view::{MAX_MEMBERS, Member, Stamp, View};
-use super::vocabulary::{Input, Plan, Resignation};
+use super::view::MAX_MEMBERS;
 use crate::config::Config;
-use crate::migration::Stage;
+use crate::input::view::Input;
 use crate::pace::{CRON_MS, Millis};
 use crate::paxos::patience_ms;
 use crate::shard::durability::Log;
+use crate::state::views::{Record, Views};
 use crate::state::{ManualFailover, NodeState};
 use crate::types::files::Progress;
 use crate::types::id::NodeId;
+use crate::vocabulary::job::Stage;
+use crate::vocabulary::view::{Member, Stamp, View};
+use crate::vocabulary::view_call::{Plan, Resignation};
 
 /// An idle replica acknowledges once in this time.
 const BETWEEN_ACKS_MS: Millis = 1000;

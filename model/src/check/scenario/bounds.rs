@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::{FaultKind, NodeSpec, Scenario, ScenarioError, ScriptStep};
 use crate::input::Input;
-use crate::protocol::command::{Command, Failover, SetSlot};
+use crate::vocabulary::command::{Command, Failover, SetSlot};
 
 /// The greatest time that a message takes in an election, in milliseconds. Only worlds with the
 /// option `votes_split_again` rely on it.

@@ -4,8 +4,8 @@
 
 use super::{Scenario, ScriptStep, Suspicion, address_of};
 use crate::input::Input;
-use crate::protocol::command::{Command, SetSlot};
 use crate::rules::{Product, Version};
+use crate::vocabulary::command::{Command, SetSlot};
 
 /// A difference from Redis or Valkey for which there is no switch.
 #[derive(Clone, Copy, Debug)]

@@ -9,7 +9,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Budgets, NodeSpec, Scenario};
-use crate::protocol::command::{Command, SetSlot};
+use crate::vocabulary::command::{Command, SetSlot};
 
 /// Defines [`Faults`] and [`FaultKind`] from the rows of the table.
 macro_rules! kinds {

@@ -1,7 +1,7 @@
 //! What a scenario needs for the properties of reads.
 
 use super::{Initially, Scenario};
-use crate::protocol::command::Command;
+use crate::vocabulary::command::Command;
 
 pub(crate) const S21: &str = "S21";
 pub(crate) const S22: &str = "S22";

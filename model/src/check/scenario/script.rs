@@ -5,8 +5,8 @@ use super::jobs::JOB_COMMANDS;
 use super::{Scenario, ScenarioError, address_of, nearest};
 use crate::check::questions::Condition;
 use crate::input::{Dice, Input};
-use crate::protocol::command::{Command, CommandError, SetSlot, SlotList};
 use crate::types::id::NodeId;
+use crate::vocabulary::command::{Command, CommandError, SetSlot, SlotList};
 
 /// One step of a script.
 ///

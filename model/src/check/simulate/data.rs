@@ -14,9 +14,9 @@ use crate::check::properties::{Copy, KeyView};
 use crate::compact::Gather;
 use crate::config::{Config, Keyspace};
 use crate::input::Input;
-use crate::protocol::own_slots::OwnSlots;
 use crate::shard::{Lineage, Seed};
 use crate::types::slot::Slot;
+use crate::vocabulary::own_slots::OwnSlots;
 
 /// A copy of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]

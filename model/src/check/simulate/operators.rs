@@ -18,11 +18,11 @@ use crate::effect::Reply;
 use crate::input::Input;
 use crate::migration::JobInput;
 use crate::pace::Millis;
-use crate::protocol::command::{Command, Failover};
 use crate::route::Route;
 use crate::shard::confirmation::{Phase, Subject, Verdict};
 use crate::types::id::{Epoch, NodeId};
 use crate::types::slot::Slot;
+use crate::vocabulary::command::{Command, Failover};
 
 /// How many keys one MIGRATE of a rebalance sends.
 const BATCH_KEYS: u64 = 1_000;

@@ -8,9 +8,9 @@ use crate::check::random::Random;
 use crate::check::scenario::{Refusal, ScriptStep};
 use crate::input::{Dice, Input};
 use crate::migration::{Export, JobCommand, JobInput};
-use crate::protocol::command::{Command, SetSlot};
 use crate::recipe::{self, Epochs, SlotMove, Wait};
 use crate::types::slot::{Slot, SlotSet};
+use crate::vocabulary::command::{Command, SetSlot};
 
 /// How many slots a rebalance opens at once, and how many keys they may have.
 const GROUP: (usize, u64) = (64, 10_000);

@@ -25,8 +25,8 @@ use crate::check::random::Random;
 use crate::effect::{Effect, Effects, Reply};
 use crate::input::{Delay, Input, Receipt, Timer};
 use crate::pace::{CRON_MS, Millis};
-use crate::protocol::own_slots::OwnSlots;
 use crate::types::id::NodeId;
+use crate::vocabulary::own_slots::OwnSlots;
 
 /// What the clocks of the nodes show at the start. A time stamp of 0 means never.
 const CLOCK_START_MS: Millis = 1_000_000_000;

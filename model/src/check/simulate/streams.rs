@@ -15,11 +15,11 @@ use crate::input::{Input, Timer};
 use crate::migration::JobInput;
 use crate::protocol::election::Validity;
 use crate::protocol::manual_failover::ManualFailover;
-use crate::protocol::own_slots::OwnSlots;
 use crate::shard::Limit;
 use crate::shard::admission::Admission;
 use crate::shard::confirmation::{Phase, Subject, Verdict};
 use crate::types::id::NodeId;
+use crate::vocabulary::own_slots::OwnSlots;
 
 /// The default of `repl-ping-replica-period`.
 const PING_PERIOD_MS: u64 = 10_000;

@@ -10,10 +10,10 @@ use super::state::Entry;
 use super::worlds::ViewWorld;
 use crate::check::spec::{Bits, Part, Stepper};
 use crate::migration::JobInput;
-use crate::paxos::ROUND;
 use crate::state::NodeState;
 use crate::types::id::NodeId;
 use crate::views::{self, View, Vote};
+use crate::vocabulary::ballot::ROUND;
 
 /// The specification with enough elements for a world.
 pub(super) struct Refinement {

@@ -6,9 +6,9 @@ use super::state::{Content, Item, Letter, Stall};
 use super::worlds::{Counts, Kind};
 use crate::input::{Dice, Input, Timer};
 use crate::migration::{Export, Job, JobCommand, JobInput, JobName, Wait};
-use crate::protocol::command::{Command, Failover};
 use crate::types::slot::SlotSet;
 use crate::views::{self, Member, Plan, Watch};
+use crate::vocabulary::command::{Command, Failover};
 
 /// What a restart costs the files of a node.
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -28,9 +28,9 @@ use crate::config::{Config, Keyspace};
 use crate::effect::{Effect, Effects, Stamp};
 use crate::input::Input;
 use crate::migration::{JobInput, JobTimer, Notice};
-use crate::protocol::command::Command;
 use crate::state::NodeState;
 use crate::types::slot::Slot;
+use crate::vocabulary::command::Command;
 
 /// What the shell of a node holds beyond what the node's state implies. Usually that is nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]

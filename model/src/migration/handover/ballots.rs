@@ -4,13 +4,12 @@
 //! later ballot belongs to one voter. Its leader proposes the latest proposal that a majority has told it
 //! of, and else that the slots stay. So only the target can introduce the move.
 
-use super::call::Call;
-use super::record::{Outcome, Proposal, Terms};
-use crate::migration::{JobName, Role};
 use crate::paxos::Answer;
 use crate::protocol::step::{StepContext, mutation};
 use crate::state::NodeState;
 use crate::types::id::NodeId;
+use crate::vocabulary::handover::{Call, Outcome, Proposal, Terms};
+use crate::vocabulary::job::{JobName, Role};
 
 impl NodeState {
     /// Handles that the outcome of a hand-over is overdue. A job that can still end alone fails. Otherwise

@@ -1,58 +1,14 @@
-//! The messages between the voters of a hand-over, and what a node does with each.
+//! What a node does with each call between the voters of a hand-over.
 //!
 //! A call may be lost, repeated, or late by any time. A node can derive all its requests from its
 //! state, so it repeats them until they are answered.
 
-use super::record::{Lead, Outcome, Proposal, Terms};
-use crate::migration::{JobEffect, JobName};
+use crate::effect::job::JobEffect;
 use crate::protocol::step::StepContext;
 use crate::state::NodeState;
 use crate::types::id::NodeId;
-
-/// A message between two voters of a hand-over. It travels on the cluster bus ([`Call::body`]).
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-#[non_exhaustive]
-#[expect(missing_docs, reason = "the fields are named like what they are")]
-pub enum Call {
-    /// A master asks its replica whether it has read the announcement in the stream.
-    Confirm(JobName),
-    /// The replica has saved the record, and has all data that came before it.
-    Confirmed(JobName),
-    /// A leader asks for the promise to vote in no earlier ballot.
-    Prepare { terms: Box<Terms>, ballot: u64 },
-    /// The promise, with the last proposal that the voter has accepted.
-    Promise { job: JobName, ballot: u64, accepted: Option<Proposal> },
-    /// A leader proposes an outcome.
-    Accept { terms: Box<Terms>, ballot: u64, outcome: Outcome },
-    /// The vote for a proposal.
-    Accepted { job: JobName, ballot: u64 },
-    /// The voter has promised this later ballot.
-    Refused { job: JobName, ballot: u64 },
-    /// The outcome is certain.
-    Decided { job: JobName, outcome: Outcome },
-    /// The sender asks whether the receiver still needs its record, and says what it knows.
-    Inquire { job: JobName, outcome: Option<Outcome> },
-    /// The sender has acted on the outcome, and needs no record of another node.
-    Settled(JobName),
-    /// The slots have moved, and the master of the target's shard has lost their data.
-    Lacks(JobName),
-    /// The receiver of [`Self::Lacks`] has none of these keys.
-    Gone(JobName),
-}
-
-impl Call {
-    /// Returns the name of the job that the call is about.
-    pub fn job(&self) -> JobName {
-        match self {
-            Self::Prepare { terms, .. } | Self::Accept { terms, .. } => terms.job,
-            Self::Confirm(job) | Self::Confirmed(job) | Self::Settled(job) => *job,
-            Self::Lacks(job) | Self::Gone(job) => *job,
-            Self::Promise { job, .. } | Self::Accepted { job, .. } | Self::Refused { job, .. } => *job,
-            Self::Decided { job, .. } | Self::Inquire { job, .. } => *job,
-        }
-    }
-}
+use crate::vocabulary::handover::{Call, Lead};
+use crate::vocabulary::job::JobName;
 
 impl NodeState {
     /// Handles a call. Only voters are heard.

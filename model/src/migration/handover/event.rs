@@ -2,10 +2,12 @@
 
 use crate::config::Config;
 use crate::migration::copy::{DATA_REFUSED, SILENT, UNKNOWN};
-use crate::migration::{End, Job, JobName, Message, Role, Stage, shared};
+use crate::migration::shared;
 use crate::protocol::step::StepContext;
 use crate::state::NodeState;
 use crate::types::id::NodeId;
+use crate::vocabulary::job::{End, Job, JobName, Role, Stage};
+use crate::vocabulary::stream::Message;
 
 pub(super) const UNDONE: &str =
     "The hand-over was undone. Check CLUSTER GETSLOTMIGRATIONS on the other node for more information.";
@@ -91,6 +93,15 @@ impl NodeState {
     pub(in crate::migration) fn begin_handover(&mut self, name: JobName, cx: &mut StepContext<'_>) {
         self.jobs.open.iter_mut().filter(|job| job.name == name).for_each(|job| job.is_handover = true);
         self.handover_event(name, Event::Agreed, cx);
+    }
+
+    /// Tells a job that it cannot go on. One of Valkey ends. A hand-over may have to await its outcome.
+    pub(in crate::migration) fn fail_job(&mut self, job: &Job, message: &str, cx: &mut StepContext<'_>) {
+        match job.role {
+            _ if job.follows_handover(cx.config) => self.handover_event(job.name, Event::Fails(message), cx),
+            Role::Source => self.end_export(job, End::Failed, message),
+            Role::Target | Role::Tracking => self.end_import(job, End::Failed, message, cx),
+        }
     }
 
     /// Gives an event to the function of my role. An error of that function ends the job.

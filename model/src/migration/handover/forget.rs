@@ -5,12 +5,12 @@
 //! record first. The others forget theirs when the source has none. If the source was removed from the
 //! cluster, each voter asks all nodes of the two shards itself.
 
-use super::call::Call;
-use super::record::{Handover, Outcome};
-use crate::migration::JobName;
 use crate::protocol::step::{StepContext, mutation};
 use crate::state::NodeState;
+use crate::state::jobs::Handover;
 use crate::types::id::NodeId;
+use crate::vocabulary::handover::{Call, Outcome};
+use crate::vocabulary::job::JobName;
 
 impl NodeState {
     /// Forgets a record that no node needs, or asks whether it is needed. Nothing else forgets a record,

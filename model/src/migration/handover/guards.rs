@@ -1,13 +1,15 @@
 //! What the rules of the bus, routing and replication ask the records of hand-overs.
 
-use super::record::{Handover, Outcome};
 use crate::config::Config;
-use crate::migration::{JobName, Refusal, Role};
-use crate::protocol::command::{Command, Failover};
+use crate::migration::Refusal;
 use crate::protocol::step::{StepContext, mutation};
 use crate::state::NodeState;
+use crate::state::jobs::Handover;
 use crate::types::id::{Epoch, NodeId};
 use crate::types::slot::{Slot, SlotSet};
+use crate::vocabulary::command::{Command, Failover};
+use crate::vocabulary::handover::Outcome;
+use crate::vocabulary::job::{JobName, Role};
 
 impl NodeState {
     /// Returns the slots for which this master holds all commands. The source holds them from the freeze or

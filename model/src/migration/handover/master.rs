@@ -1,13 +1,14 @@
 //! What source and target have in common: each opens a record, collects the confirmations of its
 //! replicas, and may give up before its decisive step.
 
-use super::call::Call;
 use super::event::Event;
-use super::record::{Outcome, Terms};
-use crate::migration::{End, Job, JobEffect, JobName, Notice, Role, Stage};
+use crate::effect::job::JobEffect;
 use crate::protocol::step::{StepContext, mutation};
 use crate::state::NodeState;
 use crate::types::id::NodeId;
+use crate::vocabulary::handover::{Call, Outcome, Terms};
+use crate::vocabulary::job::{End, Job, JobName, Role, Stage};
+use crate::vocabulary::stream::Notice;
 
 pub(super) const NO_ROOM: &str =
     "This node has too many records of hand-overs, or the shards have too many nodes";

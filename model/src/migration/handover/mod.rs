@@ -26,8 +26,5 @@ mod source;
 mod target;
 mod text;
 
-pub use call::Call;
 pub(super) use event::Event;
-#[cfg(feature = "check")]
-pub(crate) use record::Lead;
-pub use record::{Handover, MAX_RECORDS, MAX_VOTERS, MAX_WITNESSES, Outcome, Terms};
+pub use record::{MAX_RECORDS, MAX_VOTERS, MAX_WITNESSES};

@@ -1,51 +1,24 @@
-//! What a node remembers of a hand-over, from its announcement until all nodes of both shards know
-//! its outcome.
+//! The record of a hand-over. A node keeps it from the announcement until all nodes of both shards know
+//! the outcome.
 
 use std::collections::BTreeSet;
 
-use crate::migration::{JobName, Role};
 use crate::paxos::{self, Ballots};
 use crate::state::NodeState;
-use crate::state::digest::Hash;
-use crate::state::value::Digested;
+use crate::state::jobs::Handover;
 use crate::types::id::{Epoch, NodeId};
-use crate::types::slot::SlotSet;
+use crate::vocabulary::ballot::ROUND;
+use crate::vocabulary::handover::{Outcome, Terms};
+use crate::vocabulary::job::{JobName, Role};
 
 /// The greatest number of voters of one hand-over.
-pub const MAX_VOTERS: usize = paxos::ROUND as usize;
+pub const MAX_VOTERS: usize = ROUND as usize;
 /// The greatest number of voters that belong to neither shard.
 pub const MAX_WITNESSES: usize = 31;
 /// The greatest number of records of one node. With that many it takes part in no further hand-over.
 pub const MAX_RECORDS: usize = 1024;
 
-/// What a hand-over is about, and which nodes decide it. The terms never change.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-#[non_exhaustive]
-pub struct Terms {
-    /// The name of the job.
-    pub job: JobName,
-    /// The slots that move.
-    pub slots: SlotSet,
-    /// The source, and then its replicas.
-    pub source: Vec<NodeId>,
-    /// The target, and then its replicas.
-    pub target: Vec<NodeId>,
-    /// Other masters that vote.
-    pub witnesses: Vec<NodeId>,
-}
-
 impl Terms {
-    /// Returns the nodes of both shards.
-    pub fn members(&self) -> impl Iterator<Item = NodeId> + '_ {
-        self.source.iter().chain(&self.target).copied()
-    }
-
-    /// Returns the nodes of both shards, and the witnesses.
-    pub fn voters(&self) -> impl Iterator<Item = NodeId> + '_ {
-        self.members().chain(self.witnesses.iter().copied())
-    }
-
     /// Returns how many voters are a majority.
     pub fn majority(&self) -> usize {
         self.voters().count() / 2 + 1
@@ -63,48 +36,6 @@ impl Terms {
             && count <= MAX_VOTERS
             && self.voters().collect::<BTreeSet<_>>().len() == count
     }
-}
-
-/// How a hand-over ends.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-#[non_exhaustive]
-pub enum Outcome {
-    /// The slots stay in the shard of the source.
-    Stayed,
-    /// The slots go to the shard of the target, which claims them at this epoch or a greater one.
-    Moved(Epoch),
-}
-
-impl Outcome {
-    pub(crate) fn epoch(self) -> Option<Epoch> {
-        if let Self::Moved(epoch) = self { Some(epoch) } else { None }
-    }
-}
-
-/// A proposal with the number of its ballot.
-pub(crate) type Proposal = paxos::Proposal<Outcome>;
-/// A ballot that this node leads.
-pub(crate) type Lead = paxos::Lead<Outcome>;
-
-/// The record of one hand-over at one node.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub struct Handover {
-    pub(crate) terms: Terms,
-    /// The shard for which this node acts. It is set only by the job or by the replication stream, so a
-    /// late call can make a node vote, but never move a slot or delete a key.
-    pub(crate) side: Option<Role>,
-    /// This node votes in no ballot below this one. If it leads a ballot, it is this one.
-    pub(crate) promised: u64,
-    pub(crate) accepted: Option<Proposal>,
-    pub(crate) outcome: Option<Outcome>,
-    /// Whether the data and the slots of this node need nothing more from the record.
-    pub(crate) is_applied: bool,
-    /// A restart loses this field and the next one.
-    pub(crate) lead: Option<Lead>,
-    /// The nodes that have answered what this node asks at the moment.
-    pub(crate) heard: BTreeSet<NodeId>,
 }
 
 impl Handover {
@@ -213,24 +144,5 @@ impl NodeState {
             }
             Err(_) => None,
         }
-    }
-}
-
-impl Digested for Outcome {
-    fn add_to(&self, h: &mut Hash) {
-        self.epoch().add_to(h);
-    }
-}
-
-impl Digested for Handover {
-    fn add_to(&self, h: &mut Hash) {
-        let Self { terms, side, promised, accepted, outcome, is_applied, lead, heard } = self;
-        terms.job.add_to(h);
-        terms.slots.words().iter().for_each(|word| word.add_to(h));
-        terms.voters().for_each(|id| id.add_to(h));
-        ((side.map(|side| side as u8), *promised), (*accepted, *outcome)).add_to(h);
-        let lead = lead.map(|lead| if let Lead::Preparing(latest) = lead { Some(latest) } else { None });
-        (*is_applied, lead).add_to(h);
-        heard.add_to(h);
     }
 }

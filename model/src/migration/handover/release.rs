@@ -6,17 +6,20 @@
 
 use std::collections::BTreeSet;
 
-use super::call::Call;
 use super::event::Event;
-use super::record::{Handover, Outcome, Terms};
 use crate::config::NoKeys;
+use crate::effect::job::JobEffect;
 use crate::effect::{Effect, Stamp};
 use crate::input::{Arrival, Dice, Receipt};
-use crate::migration::{End, JobEffect, JobName, Message, Notice, Refusal, Role, Stage};
+use crate::migration::Refusal;
 use crate::protocol::step::{StepContext, mutation};
 use crate::state::NodeState;
+use crate::state::jobs::Handover;
 use crate::types::id::{Epoch, NodeId};
 use crate::types::slot::{Slot, SlotSet};
+use crate::vocabulary::handover::{Call, Outcome, Terms};
+use crate::vocabulary::job::{End, JobName, Role, Stage};
+use crate::vocabulary::stream::{Message, Notice};
 
 impl NodeState {
     /// Handles the outcome of a hand-over. A job that is undone ends here, and one that moves ends in

@@ -4,12 +4,14 @@
 //! A replica of the target also has a job, which stands for the imported keys. A master has such a job
 //! after a promotion or a restart.
 
-use super::call::Call;
 use super::event::{Event, UNDONE, own_stages};
-use super::record::{Handover, Outcome, Terms};
-use crate::migration::{Job, JobEffect, JobName, Message, Role, Stage};
+use crate::effect::job::JobEffect;
 use crate::protocol::step::{StepContext, mutation};
 use crate::state::NodeState;
+use crate::state::jobs::Handover;
+use crate::vocabulary::handover::{Call, Outcome, Terms};
+use crate::vocabulary::job::{Job, JobName, Role, Stage};
+use crate::vocabulary::stream::Message;
 
 own_stages!(OnPrimary, Saving, Saved);
 

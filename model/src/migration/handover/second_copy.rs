@@ -4,14 +4,16 @@
 //! The second copy is a job with another name, which ends after the snapshot. No write follows, because
 //! the source's shard has stopped serving the slots.
 
-use super::call::Call;
-use super::record::Handover;
+use crate::effect::job::JobEffect;
 use crate::migration::copy::UNEXPECTED;
-use crate::migration::{End, Job, JobEffect, JobName, Message, Role, Stage};
 use crate::protocol::step::{StepContext, mutation};
 use crate::state::NodeState;
+use crate::state::jobs::Handover;
 use crate::types::id::NodeId;
 use crate::types::slot::SlotSet;
+use crate::vocabulary::handover::Call;
+use crate::vocabulary::job::{End, Job, JobName, Role, Stage};
+use crate::vocabulary::stream::Message;
 
 impl NodeState {
     /// Whether a job only copies the keys of a decided hand-over again. It needs no replica, and its

@@ -3,12 +3,14 @@
 
 use super::event::{Event, UNDONE, own_stages};
 use super::master::NO_ROOM;
-use super::record::{MAX_WITNESSES, Terms};
+use super::record::MAX_WITNESSES;
 use crate::migration::copy::{TARGET_LOST, UNEXPECTED};
-use crate::migration::{End, Job, Message, Role, Stage};
 use crate::protocol::step::{StepContext, mutation};
 use crate::state::NodeState;
 use crate::types::id::NodeId;
+use crate::vocabulary::handover::Terms;
+use crate::vocabulary::job::{End, Job, Role, Stage};
+use crate::vocabulary::stream::Message;
 
 const BEING_REPLACED: &str = "A replica is about to replace this master";
 

@@ -2,12 +2,14 @@
 
 use super::event::{Event, UNDONE, own_stages};
 use super::master::NO_ROOM;
-use super::record::{Outcome, Terms};
+use crate::effect::job::JobEffect;
 use crate::migration::copy::{SOURCE_LOST, UNEXPECTED};
-use crate::migration::{End, Job, JobEffect, Message, Notice, Role, Stage};
 use crate::protocol::step::{StepContext, mutation};
 use crate::state::NodeState;
 use crate::types::id::Epoch;
+use crate::vocabulary::handover::{Outcome, Terms};
+use crate::vocabulary::job::{End, Job, Role, Stage};
+use crate::vocabulary::stream::{Message, Notice};
 
 own_stages!(
     WaitingForAck,

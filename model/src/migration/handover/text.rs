@@ -12,13 +12,13 @@
 
 use core::fmt;
 
-use super::call::Call;
-use super::record::{Handover, Outcome, Proposal, Terms};
 use crate::message::Body;
-use crate::migration::{JobName, Role};
 use crate::state::NodeState;
+use crate::state::jobs::Handover;
 use crate::text::fields::{fields, optional, or_dash, parse_ranges, ranges};
 use crate::types::id::{Epoch, NodeId};
+use crate::vocabulary::handover::{Call, Outcome, Proposal, Terms};
+use crate::vocabulary::job::{JobName, Role};
 
 /// The id of the module messages that carry calls. Other servers ignore a message of a module that they
 /// do not have.

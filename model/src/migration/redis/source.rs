@@ -1,14 +1,15 @@
 //! The source of Redis's migration (`cluster_asm.c`). Redis calls a job a task.
 
 use crate::effect::Effect;
+use crate::effect::job::JobEffect;
 use crate::migration::Refusal;
-use crate::migration::job::{Job, JobName, Role, Stage};
 use crate::migration::shared::Event;
-use crate::migration::vocabulary::{End, JobEffect, JobTimer, Message};
 use crate::protocol::step::StepContext;
 use crate::state::NodeState;
 use crate::types::id::NodeId;
 use crate::types::slot::{Slot, SlotSet};
+use crate::vocabulary::job::{End, Job, JobName, JobTimer, Role, Stage};
+use crate::vocabulary::stream::Message;
 
 const PAUSE_TIMEOUT: &str =
     "Write pause timeout during slot handoff: destination did not take ownership within 10000 ms.";

@@ -1,15 +1,16 @@
 //! The target of Redis's migration, and what both sides and their replicas share: failure,
 //! cancellation and trimming (`cluster_asm.c`). Redis calls a job a task.
 
+use crate::effect::job::JobEffect;
 use crate::input::Dice;
 use crate::migration::Refusal;
-use crate::migration::job::{Job, JobName, Role, Stage};
 use crate::migration::shared::{Event, NoSoleOwner};
-use crate::migration::vocabulary::{End, JobEffect, JobTimer, Message, Notice, Task};
 use crate::protocol::step::{StepContext, mutation};
 use crate::state::NodeState;
 use crate::types::id::NodeId;
 use crate::types::slot::SlotSet;
+use crate::vocabulary::job::{End, Job, JobName, JobTimer, Role, Stage, Task};
+use crate::vocabulary::stream::{Message, Notice};
 
 impl NodeState {
     /// CLUSTER MIGRATION IMPORT: creates the job, in place of one that has failed. It starts at the

@@ -1,10 +1,12 @@
 //! The source of Valkey's migration (`cluster_migrateslots.c`).
 
+use crate::effect::job::JobEffect;
 use crate::migration::copy::{DATA_REFUSED, SILENT, TARGET_LOST, UNEXPECTED, UNKNOWN};
 use crate::migration::shared::Event;
-use crate::migration::{End, Job, JobEffect, JobTimer, Message, Stage};
 use crate::state::NodeState;
 use crate::types::slot::Slot;
+use crate::vocabulary::job::{End, Job, JobTimer, Stage};
+use crate::vocabulary::stream::Message;
 
 impl NodeState {
     /// Moves an export of Valkey on. The source pauses all writes when the target has the snapshot,

@@ -2,9 +2,10 @@
 
 use crate::migration::copy::{DATA_REFUSED, SILENT, SOURCE_LOST, UNEXPECTED, UNKNOWN};
 use crate::migration::shared::Event;
-use crate::migration::{End, Job, JobName, Message, Role, Stage};
 use crate::protocol::step::{StepContext, mutation};
 use crate::state::NodeState;
+use crate::vocabulary::job::{End, Job, JobName, Role, Stage};
+use crate::vocabulary::stream::Message;
 
 impl NodeState {
     /// Moves an import of Valkey on. The target asks for the pause after the snapshot, and for the

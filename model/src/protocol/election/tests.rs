@@ -1,6 +1,6 @@
 //! Elections among nodes that send wrong messages: which votes count, and which replica gets one.
 
-use crate::protocol::command::Failover;
+use crate::vocabulary::command::Failover;
 use crate::{
     Address, Body, Command, Config, Denial, Dice, Effect, Effects, ElectionStage, Epoch, Flags, Header,
     Heartbeat, Input, Link, Message, NoKeys, NodeId, NodeState, Note, Peer, Receipt, Rules, Slot, SlotSet,

@@ -1,10 +1,12 @@
 //! What a rule from another crate can do to the jobs of atomic migrations.
 
 use super::{Turn, save_first};
+use crate::effect::job::JobEffect;
 use crate::input::Input;
-use crate::migration::{Job, JobEffect, JobInput, JobName, JobTimer, Stage};
+use crate::input::job::JobInput;
 use crate::protocol::step::StepContext;
 use crate::state::NodeState;
+use crate::vocabulary::job::{Job, JobName, JobTimer, Stage};
 
 const KEEPS_WAITING: &str = "does not end the wait of a job";
 

@@ -4,9 +4,9 @@
 use crate::check::environment::clients::Serving;
 use crate::check::environment::host::{Keys, Process};
 use crate::input::Input;
-use crate::protocol::command::Command;
-use crate::protocol::own_slots::OwnSlots;
 use crate::shard::confirmation::{self, Acknowledged, Listing, Phase, Replica, Subject, Verdict, Wait};
+use crate::vocabulary::command::Command;
+use crate::vocabulary::own_slots::OwnSlots;
 
 /// How far a node has come with the SETSLOT of a master.
 #[derive(Clone, Copy)]

@@ -4,10 +4,10 @@ use super::observed::{other, owner, slots};
 use super::roles::share_shard;
 use super::{Kept, Observed, need};
 use crate::effect::{Effect, Reply};
-use crate::protocol::command::{Command, SlotList};
 use crate::state::ManualFailover;
 use crate::types::id::{Epoch, NodeId};
 use crate::types::slot::Slot;
+use crate::vocabulary::command::{Command, SlotList};
 
 pub(super) fn is_being_replaced(s: &Observed<'_>) -> bool {
     s.rules().stopped_master_keeps_slots && matches!(s.old.manual, ManualFailover::Stopped(_))

@@ -3,7 +3,7 @@
 use super::{Kept, Observed, need};
 use crate::input::Input;
 use crate::message::Body;
-use crate::protocol::command::{Command, SetSlot};
+use crate::vocabulary::command::{Command, SetSlot};
 
 pub(super) fn of_peers(s: &Observed<'_>) -> Kept {
     let current = s.new.current_epoch();

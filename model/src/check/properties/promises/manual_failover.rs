@@ -4,8 +4,8 @@ use super::observed::master;
 use super::{Kept, Observed, need};
 use crate::input::{Input, Timer};
 use crate::message::Body;
-use crate::protocol::command::{Command, Failover};
 use crate::state::{ManualFailover, Stage};
+use crate::vocabulary::command::{Command, Failover};
 
 fn asks_master(s: &Observed<'_>) -> bool {
     master(s.old).is_some_and(|p| s.sends(p.id, &|it| it.body == Body::ManualFailoverStart))

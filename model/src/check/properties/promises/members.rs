@@ -4,10 +4,10 @@ use super::observed::{DOWN, Packet, other, others};
 use super::{Kept, Observed, need};
 use crate::input::{Input, Link, Timer};
 use crate::message::{GossipEntry, Heartbeat};
-use crate::protocol::command::Command;
 use crate::state::NodeState;
 use crate::types::address::Flags;
 use crate::types::id::NodeId;
+use crate::vocabulary::command::Command;
 
 pub(super) fn joining(s: &Observed<'_>) -> Kept {
     let introduces = |it: &GossipEntry| !it.flags.any(Flags::NOADDR) && !s.old.blacklist.contains(&it.node);

@@ -4,12 +4,12 @@ use crate::config::{Config, Keyspace};
 use crate::effect::{Effect, Reply, To};
 use crate::input::{Input, Link, Receipt, Timer};
 use crate::message::{Body, GossipEntry, Header, Heartbeat, Message};
-use crate::protocol::command::{Command, Failover};
 use crate::rules::Rules;
 use crate::state::{NodeState, Peer, Stage};
 use crate::types::address::Flags;
 use crate::types::id::{Epoch, NodeId};
 use crate::types::slot::{Slot, SlotSet};
+use crate::vocabulary::command::{Command, Failover};
 
 pub(super) const DOWN: Flags = Flags::PFAIL.with(Flags::FAIL);
 

@@ -6,10 +6,10 @@ use super::roles::share_shard;
 use super::{Kept, Observed, need};
 use crate::effect::Effect;
 use crate::input::Input;
-use crate::protocol::command::Command;
-use crate::protocol::own_slots::OwnSlots;
 use crate::types::id::NodeId;
 use crate::types::slot::Slot;
+use crate::vocabulary::command::Command;
+use crate::vocabulary::own_slots::OwnSlots;
 
 pub(super) fn changes(s: &Observed<'_>) -> Kept {
     if let Some(Command::SetSlot { slots, .. }) = s.accepted().filter(|_| !s.is_from_master) {

@@ -8,15 +8,15 @@ use crate::config::{Config, NoKeys};
 use crate::effect::{Effect, Effects};
 use crate::input::{Dice, Input, Link, Receipt, Timer};
 use crate::message::{Body, GossipEntry, Header, Heartbeat, Message};
-use crate::protocol::command::{Command, Failover, SetSlot, SlotList};
 use crate::protocol::election::Validity;
 use crate::protocol::extensions::Extensions;
-use crate::protocol::own_slots::OwnSlots;
 use crate::state::{NodeState, Peer};
 use crate::types::address::{Address, Flags};
 use crate::types::id::{Epoch, NodeId};
 use crate::types::shard_id::ShardId;
 use crate::types::slot::{Slot, SlotSet};
+use crate::vocabulary::command::{Command, Failover, SetSlot, SlotList};
+use crate::vocabulary::own_slots::OwnSlots;
 
 /// No node of a world has this address.
 const ELSEWHERE: &str = "10.0.0.8";

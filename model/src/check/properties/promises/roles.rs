@@ -4,11 +4,11 @@ use super::commands::starts_claimed;
 use super::observed::{Claim, DOWN, master, others, owner, slots};
 use super::{Kept, Observed, need};
 use crate::input::Timer;
-use crate::protocol::command::Command;
 use crate::state::{ManualFailover, NodeState, Peer, Stage};
 use crate::types::address::Flags;
 use crate::types::id::NodeId;
 use crate::types::shard_id::ShardId;
+use crate::vocabulary::command::Command;
 
 /// Returns whether two nodes have the same recorded shard id. Without shard ids no two have.
 pub(super) fn share_shard(state: &NodeState, a: NodeId, b: NodeId) -> bool {

@@ -5,7 +5,7 @@ use super::{Kept, Observed, need};
 use crate::effect::Effect;
 use crate::input::{Input, Link, Timer};
 use crate::message::Body;
-use crate::protocol::command::{Command, SetSlot};
+use crate::vocabulary::command::{Command, SetSlot};
 
 pub(super) fn saves_first(s: &Observed<'_>) -> Kept {
     let votes = || s.sent().any(|(_, it)| it.body == Body::AuthAck);

@@ -8,12 +8,12 @@ use crate::config::{Config, NoKeys};
 use crate::effect::Effects;
 use crate::input::{Dice, Input};
 use crate::message::{Body, Heartbeat};
-use crate::protocol::command::{Command, SetSlot, SlotList};
 use crate::protocol::extensions::Extensions;
 use crate::state::{NodeState, Peer};
 use crate::types::id::{Epoch, NodeId};
 use crate::types::shard_id::ShardId;
 use crate::types::slot::Slot;
+use crate::vocabulary::command::{Command, SetSlot, SlotList};
 
 /// Says what a node would do wrong, and after which inputs. No node of the world has the name `stranger`.
 pub(crate) fn first_failure(state: &NodeState, config: &Config, stranger: NodeId) -> Option<String> {

@@ -4,9 +4,9 @@ use super::commands::{are_distinct_slots, is_being_replaced, starts_claimed};
 use super::observed::{DOWN, master, others, owner, slots};
 use super::{Kept, Observed, need};
 use crate::effect::Effect;
-use crate::protocol::command::{Command, SetSlot};
 use crate::types::id::{Epoch, NodeId};
 use crate::types::slot::Slot;
+use crate::vocabulary::command::{Command, SetSlot};
 
 pub(super) fn refusals(s: &Observed<'_>) -> Kept {
     let Some(Command::SetSlot { slots, action }) = s.command() else { return Ok(()) };

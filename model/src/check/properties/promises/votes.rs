@@ -7,8 +7,8 @@ use super::{Kept, Observed, need};
 use crate::effect::To;
 use crate::input::Timer;
 use crate::message::Body;
-use crate::protocol::command::Command;
 use crate::state::{ManualFailover, Stage};
+use crate::vocabulary::command::Command;
 
 pub(super) fn granting(s: &Observed<'_>) -> Kept {
     let (old, rules) = (s.old, s.rules());

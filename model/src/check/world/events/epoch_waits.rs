@@ -12,8 +12,8 @@ use crate::check::world::shell::{node_id, position_of};
 use crate::check::world::state::{AwaitedEpoch, OperatorPhase, Rest};
 use crate::config::Config;
 use crate::input::Input;
-use crate::protocol::command::{Command, SetSlot};
 use crate::types::id::Epoch;
+use crate::vocabulary::command::{Command, SetSlot};
 
 /// Whether a step of a script can have to wait for epochs.
 pub(crate) fn may_ask_epochs(step: &ScriptStep, configs: &[Config]) -> bool {

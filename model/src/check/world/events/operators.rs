@@ -16,9 +16,9 @@ use crate::check::world::store::edit::{Bound, Next};
 use crate::check::world::store::successors::Events;
 use crate::check::world::{Move, World};
 use crate::input::Input;
-use crate::protocol::command::Command;
 use crate::shard::confirmation::{Phase, Subject, Verdict};
 use crate::types::id::{Epoch, NodeId};
+use crate::vocabulary::command::Command;
 
 impl World {
     pub(crate) fn operator_moves(&self, s: &Rest, steps: &mut Events<'_>) {

@@ -4,7 +4,7 @@ use crate::check::properties::promises;
 use crate::check::scenario::{FaultKind, Options, Scenario, ScriptStep};
 use crate::check::world::World;
 use crate::input::Input;
-use crate::protocol::command::Command;
+use crate::vocabulary::command::Command;
 
 /// An option, and the value with which it reduces a world.
 type Switch = (&'static str, fn(&mut Options) -> &mut bool, bool);

@@ -13,8 +13,8 @@ use crate::check::world::store::reads::Reading;
 use crate::config::Config;
 use crate::effect::Effect;
 use crate::input::Input;
-use crate::protocol::command::{Command, SetSlot};
 use crate::types::slot::Slot;
+use crate::vocabulary::command::{Command, SetSlot};
 
 /// The code of each broken promise, and what the node has done wrong.
 pub(crate) type Broken = Vec<(&'static str, &'static str)>;

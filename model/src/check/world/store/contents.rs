@@ -24,11 +24,11 @@ use crate::input::{Input, Timer};
 use crate::message::Message;
 use crate::protocol::election::Validity;
 use crate::protocol::manual_failover::ManualFailover;
-use crate::protocol::own_slots::OwnSlots;
 use crate::route::RouteTable;
 use crate::state::NodeState;
 use crate::types::id::NodeId;
 use crate::types::slot::Slot;
+use crate::vocabulary::own_slots::OwnSlots;
 
 /// What the steps of a world need to know of a content.
 pub(crate) struct Facts {

@@ -19,8 +19,8 @@ use crate::check::world::shell::{HeaderContent, Shell};
 use crate::check::world::state::Rest;
 use crate::message::Message;
 use crate::mutation::Mutation;
-use crate::protocol::own_slots::OwnSlots;
 use crate::state::NodeState;
+use crate::vocabulary::own_slots::OwnSlots;
 
 /// A table of contents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

@@ -9,10 +9,10 @@ use crate::check::world::state::{KeyCell, Label, Rest};
 use crate::effect::{Effect, To};
 use crate::input::Input;
 use crate::message::Body;
-use crate::protocol::command::{Command, Failover};
 use crate::protocol::manual_failover::ManualFailover;
 use crate::types::id::Epoch;
 use crate::types::slot::Slot;
+use crate::vocabulary::command::{Command, Failover};
 
 /// The votes and elections of one node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

@@ -6,8 +6,8 @@ use crate::check::spec::roles::course::{Claim, Moment, Phase, Way};
 use crate::check::spec::roles::letter::{Given, Letter, Now};
 use crate::input::{Dice, Input, Link, Receipt, Timer};
 use crate::message::{Body, Header, Heartbeat, Message};
-use crate::protocol::command::{Command, Failover, SetSlot, SlotList};
 use crate::types::id::Epoch;
+use crate::vocabulary::command::{Command, Failover, SetSlot, SlotList};
 
 impl Now<'_> {
     /// As a bound, the node is promoted once, and only in its own shard.

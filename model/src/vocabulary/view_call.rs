@@ -1,65 +1,10 @@
-//! The inputs and effects of views, and the calls between nodes.
+//! The calls about views between nodes, and what a member wants or waits for.
 
-use super::compare::Report;
-use super::view::{Member, Stamp, View};
-use crate::migration::JobName;
+use super::job::JobName;
+use super::view::{Stamp, View};
 use crate::types::files::Progress;
 use crate::types::id::NodeId;
 use crate::types::slot::SlotSet;
-
-/// One thing that has happened to the views of a node.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-#[non_exhaustive]
-pub enum Input {
-    /// `cluster-linearizable` has this value.
-    Wanted(bool),
-    /// The node has loaded its files, and made them durable. Only [`Self::Loaded`] comes before this.
-    Started(super::Files),
-    /// The append-only file has all data, and this new name beside it.
-    Named(u64),
-    /// What the node confirms survives only while this boot id lasts. With `None` all that it has confirmed
-    /// is durable. The id 0 matches nothing.
-    Boot(Option<u32>),
-    /// A dump is about to replace the data. It may once the copy has no name.
-    DumpArrives,
-    /// A call has arrived on the bus.
-    Called(NodeId, Call),
-    /// It is time to repeat calls, and to go on with a first view. The value is random.
-    Tend(u64),
-    /// The node is to lead a ballot. The stream has this offset.
-    Stand(Plan, i64),
-    /// A copy that the ballot is to add has confirmed the stream up to this offset.
-    CaughtUp(Member, i64),
-    /// The ballot goes on without the copies that have not caught up.
-    Impatient,
-    /// The node wants to be no member any more, or has no such reason now.
-    Resigns(Option<Resignation>),
-    /// An operator has sent TAKEOVER, which waits for what the other nodes know. With `false` it has gone.
-    AsksForOwners(bool),
-    /// The answer to [`Effect::AwaitGate`].
-    Passed(Ticket),
-    /// What the start has found at the end of the append-only file.
-    Loaded {
-        /// How far the file goes, if it says that.
-        reach: Option<Progress>,
-        /// Whether it has ended in the middle of a write.
-        is_cut: bool,
-    },
-    /// A peer has asked how far the data goes. It goes up to here.
-    Reaches(Progress),
-}
-
-impl Input {
-    /// Returns the input that takes this one back, if it lasts only while somebody waits for its result.
-    pub fn withdrawal(&self) -> Option<Self> {
-        match self {
-            Self::Resigns(Some(Resignation::Leaves)) => Some(Self::Resigns(None)),
-            Self::AsksForOwners(true) => Some(Self::AsksForOwners(false)),
-            _ => None,
-        }
-    }
-}
 
 /// What a leader wants of the next view.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -93,18 +38,6 @@ pub enum Ticket {
     Terms(JobName),
     /// A greater config epoch, because another node claims its slots.
     Outbid,
-}
-
-/// One thing that the shell has to do for views.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub enum Effect {
-    /// Send a call to a peer on the bus. It may be lost, repeated or late.
-    Call(NodeId, Call),
-    /// Write a mark behind all earlier effects, and give [`Input::Passed`] when it has passed the gate.
-    AwaitGate(Ticket),
-    /// Write a line to the log.
-    Log(Box<str>),
 }
 
 /// What a node tells each peer with its heartbeats, and after each change.
@@ -155,4 +88,16 @@ pub enum Call {
     AskReach,
     /// The answer.
     Reach(Report),
+}
+
+/// How far the data of a node goes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub struct Report {
+    /// The latest view that it knows of its shard.
+    pub(crate) of: Stamp,
+    /// Absent if it is no member of that view, or if its files do not say how far they go.
+    pub(crate) reach: Option<Progress>,
+    /// Whether it has restarted, and compares too.
+    pub(crate) has_restarted: bool,
 }
