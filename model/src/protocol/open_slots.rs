@@ -11,7 +11,9 @@ use crate::types::slot::Slot;
 use crate::vocabulary::own_slots::OwnSlots;
 
 impl NodeState {
-    /// Unwraps an [`Input::FromMaster`], and notes that the step has come in the replication stream.
+    /// Takes an input that has arrived in the replication stream of a master with
+    /// `setslot_is_replicated` ([`Input::FromMaster`]). It is a SETSLOT
+    /// ([`Input::Command`]), or the open slots of a full synchronisation ([`Input::MasterSlots`]).
     ///
     /// The master executes a SETSLOT only when all its online replicas have acknowledged it. A
     /// replica tests the command against its own view, and acknowledges it even if it refuses it.

@@ -56,6 +56,9 @@ pub(super) struct Steps<'a> {
     scratch: (u32, NodeState),
     /// The state after a start, by what the files have.
     starts: Map<(State, bool, Vec<Notice>), Option<State>>,
+    /// The nodes with which a source begins its jobs. Only at these, a command that is refused for a full
+    /// disk leads to a state of its own. No verdict needs that, but the recorded counts of states have it.
+    beginnings: Vec<u32>,
     pub(super) checked: usize,
     pub(super) actions: [u64; 2],
 }
@@ -63,10 +66,18 @@ pub(super) struct Steps<'a> {
 impl<'a> Steps<'a> {
     /// Also returns the first state.
     pub(super) fn new(cluster: &'a Cluster) -> (Self, State) {
-        let (nodes, numbers, starts, checked, actions) = Default::default();
-        let mut steps =
-            Self { cluster, nodes, numbers, scratch: (0, cluster.first()), starts, checked, actions };
-        let (memory, disk) = (steps.number(cluster.first()), steps.number(cluster.node(cluster.me)));
+        let (nodes, numbers, starts, beginnings, checked, actions) = Default::default();
+        let mut steps = Self {
+            cluster,
+            nodes,
+            numbers,
+            scratch: (0, cluster.first()),
+            starts,
+            beginnings,
+            checked,
+            actions,
+        };
+        let (memory, disk) = (steps.beginning(cluster.first()), steps.number(cluster.node(cluster.me)));
         (
             steps,
             State { memory, disk, has_keys: MASTERS[cluster.me] == S || cluster.me == T, ..State::default() },
@@ -85,7 +96,7 @@ impl<'a> Steps<'a> {
             Given::Restart(files) => self.restart(state, *files),
             _ if state.is_unsaved => Ok(None),
             Given::OtherJob => {
-                Ok(Some(State { memory: self.number(self.cluster.first_with_other_job()), ..state }))
+                Ok(Some(State { memory: self.beginning(self.cluster.first_with_other_job()), ..state }))
             }
             Given::Input(input) => return self.input(state, letter, input),
         };
@@ -102,7 +113,11 @@ impl<'a> Steps<'a> {
             }
             let stepped = self.step(from, input.clone(), is_unsaved);
             let changes = stepped.to != state.memory || from.has_keys != state.has_keys;
-            if !changes && stepped.effects.is_empty() {
+            let is_refused = is_unsaved && matches!(input, Input::Command { .. });
+            if !changes
+                && stepped.effects.is_empty()
+                && !(is_refused && self.beginnings.contains(&state.memory))
+            {
                 return Ok(None);
             }
             let Some(next) = self.check(from, Cause::Input(input), &stepped)? else { return Ok(None) };
@@ -231,6 +246,14 @@ impl<'a> Steps<'a> {
 
     fn node(&self, number: u32) -> Rc<NodeState> {
         Rc::clone(&self.nodes[number as usize].0)
+    }
+
+    fn beginning(&mut self, node: NodeState) -> u32 {
+        let number = self.number(node);
+        if self.cluster.me == S && !self.beginnings.contains(&number) {
+            self.beginnings.push(number);
+        }
+        number
     }
 
     fn number(&mut self, node: NodeState) -> u32 {
