@@ -179,15 +179,14 @@ pub use rules::Rules;
 pub use shard::admission::{Admission, Busy, Gap, Objection, Return, Witness};
 pub use state::{NodeState, Peer, Rejoin, Report, Saved, SavedNode, Todo};
 pub use text::node_line::{NoStamps, Stamps};
-pub use text::words::split_words;
 pub use text::{nodes_conf, view};
-pub use types::address::{Address, Flags, MAX_IP_LEN};
+pub use types::address::{Address, Flags};
 pub use types::files::{FileReport, Progress};
 pub use types::id::{Epoch, NodeId, ParseNodeIdError};
 pub use types::key_slot::{crc16, hash_tag, key_slot};
 pub use types::shard_id::ShardId;
 pub use types::slot::{SLOTS, Slot, SlotOutOfRange, SlotSet};
-pub use vocabulary::command::{Command, CommandError, Failover, SetSlot, SlotList, integer, parse_slot};
+pub use vocabulary::command::{Command, CommandError, Failover, SetSlot, SlotList};
 pub use vocabulary::own_slots::OwnSlots;
 
 #[cfg(feature = "check")]

@@ -93,7 +93,7 @@ impl Transfer {
 
     /// Returns this transfer with a seeded fault.
     #[cfg(feature = "check")]
-    pub fn with_mutation(mut self, mutation: Option<crate::mutation::Mutation>) -> Self {
+    pub(crate) fn with_mutation(mut self, mutation: Option<crate::mutation::Mutation>) -> Self {
         self.mutation = mutation;
         self
     }

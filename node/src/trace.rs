@@ -55,7 +55,7 @@ const MAX_RECORD: usize = 64 << 20;
 pub struct Beginning {
     /// The format of the file: `VERSION` or an earlier one. Records of an earlier format are read
     /// into the current types. Only the digests of format 3 differ: see
-    /// [`NodeState::digest_of_format_3`].
+    /// [`NodeState::digest_of_format`].
     pub version: u32,
     /// The Unix time in microseconds when the trace began (`at_us` is 0).
     pub wall_us: u64,

@@ -25,7 +25,8 @@ pub struct PeerClock {
 
 impl PeerClock {
     /// The stamps of a peer that was never heard or pinged.
-    pub const NEVER: Self =
+    #[cfg(feature = "check")]
+    pub(crate) const NEVER: Self =
         Self { ping_sent: 0, pong_received: 0, data_received: 0, failed: 0, took_over: 0, one_sided: 0 };
 
     /// Begins the wait for a pong, unless an earlier one is still awaited.

@@ -61,7 +61,8 @@ pub fn due(peer: PeerClock, link: Option<LinkAge>, now: Millis, node_timeout: Mi
 
 /// Returns a time before which nothing is due for a peer that has a connection, and of which no pong is
 /// awaited now.
-pub fn idle_until(peer: PeerClock, node_timeout: Millis) -> Millis {
+#[cfg(feature = "check")]
+pub(crate) fn idle_until(peer: PeerClock, node_timeout: Millis) -> Millis {
     peer.pong_received + node_timeout / 2
 }
 

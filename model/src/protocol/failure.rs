@@ -18,7 +18,7 @@ impl Rules {
     /// - **Source**: `clusterCron` (7.0:4151)
     /// - **Switches**: `unanswered_ping_needs_silence`
     /// - **Worlds**: `fd-2-lost-ping`, `fd-3-lost-ping`, `hardened-lost-ping`
-    pub const fn drops_connection(&self, unanswered: bool, silent: bool) -> bool {
+    pub(crate) const fn drops_connection(&self, unanswered: bool, silent: bool) -> bool {
         unanswered && (silent || !self.unanswered_ping_needs_silence)
     }
 

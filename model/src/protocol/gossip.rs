@@ -44,7 +44,8 @@ impl NodeState {
     /// The nodes that the random part of a gossip section may name, without regard to its receiver
     /// (cluster.c `clusterSendPing`, 7.0:2925). Redis also leaves out nodes without slots to which
     /// it has no connection at the moment.
-    pub fn gossip_candidates(&self, rules: &Rules) -> impl Iterator<Item = NodeId> {
+    #[cfg(feature = "check")]
+    pub(crate) fn gossip_candidates(&self, rules: &Rules) -> impl Iterator<Item = NodeId> {
         self.peers.iter().filter(|p| self.nodes_to_name() > 0 && may_gossip(p, rules)).map(|p| p.id)
     }
 
@@ -61,7 +62,7 @@ impl NodeState {
     }
 
     /// The entry that names this node, if it is in the table.
-    pub fn gossip_entry(&self, id: &NodeId) -> Option<GossipEntry> {
+    pub(crate) fn gossip_entry(&self, id: &NodeId) -> Option<GossipEntry> {
         self.peer(id).map(entry)
     }
 

@@ -40,7 +40,7 @@ impl Product {
     }
 
     /// Returns the oldest version that the tables were compared with.
-    pub const fn oldest_known(self) -> Version {
+    pub(crate) const fn oldest_known(self) -> Version {
         match self {
             Self::Redis => [6, 2, 0],
             Self::Valkey => [7, 2, 5],
@@ -76,7 +76,7 @@ pub enum Coverage {
     Partial,
     /// The version is newer than [`Product::newest_known`]. It gets the rules of that version.
     Newer,
-    /// The version is older than [`Product::oldest_known`]. It gets the rules of that version.
+    /// The version is older than all that are known of its product. It gets the rules of that version.
     Older,
 }
 

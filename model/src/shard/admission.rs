@@ -33,7 +33,7 @@ pub struct Return {
     pub loaded: Option<Progress>,
     /// The number of this start of its machine, as in [`FileReport::boot`].
     pub boot: u32,
-    /// Whether it has waited for longer than [`Admission::patience_millis`].
+    /// Whether it has waited for longer than `Admission::patience_millis`.
     pub is_late: bool,
     /// Whether another node runs that cannot be asked, for example because of its password.
     pub has_company: bool,
@@ -82,7 +82,7 @@ impl Gap {
     /// A peer that refuses is alive, so no time limit applies. One that is out of reach may be on a dead
     /// machine, and counts as down when the cluster or the clock says so. Incomplete data is never
     /// copied, but it is only given up for the newer data of another replica.
-    pub fn as_busy(self, address: &Address, is_late: bool, heard: &[Witness<'_>]) -> Option<Busy> {
+    pub(crate) fn as_busy(self, address: &Address, is_late: bool, heard: &[Witness<'_>]) -> Option<Busy> {
         let is_fail = |w: &Witness<'_>| w.view.at(address).any(|n| n.flags.any(Flags::FAIL));
         let is_awaited = match self {
             Self::Refuses => true,
@@ -340,7 +340,7 @@ impl Saved {
 impl Admission {
     /// Returns how long a master waits for a silent replica, in milliseconds. After the node timeout
     /// the cluster takes that replica to be down too. A manual failover needs five seconds at most.
-    pub fn patience_millis(node_timeout_ms: u64) -> u64 {
+    pub(crate) fn patience_millis(node_timeout_ms: u64) -> u64 {
         node_timeout_ms.saturating_add(6_000)
     }
 }

@@ -123,7 +123,7 @@ impl History {
     }
 
     /// Whether this server has neither begun a history nor taken one since its start.
-    pub fn is_first(&self) -> bool {
+    pub(crate) fn is_first(&self) -> bool {
         self.is_first
     }
 
@@ -138,7 +138,7 @@ impl History {
     }
 
     /// Forgets all ids, as if the server had just started.
-    pub fn start_again(&mut self, seed: Seed) {
+    pub(crate) fn start_again(&mut self, seed: Seed) {
         *self = Self { signer: self.signer.take(), ..Self::new(seed) };
     }
 
@@ -170,7 +170,7 @@ impl History {
     }
 
     /// Continues the history under another id after `position`.
-    pub fn continue_as(&mut self, id: &str, position: u64) {
+    pub(crate) fn continue_as(&mut self, id: &str, position: u64) {
         let first = i64::try_from(position).unwrap_or(i64::MAX).saturating_add(1);
         let old = std::mem::replace(&mut self.id, id.to_owned());
         (self.second, self.is_first) = (Some((old, first)), false);
@@ -183,14 +183,14 @@ impl History {
     }
 
     /// Remembers that the loaded data belonged to another history up to `position`.
-    pub fn remember(&mut self, id: &str, position: u64) {
+    pub(crate) fn remember(&mut self, id: &str, position: u64) {
         let first = i64::try_from(position).unwrap_or(i64::MAX).saturating_add(1);
         self.second = Some((id.to_owned(), first));
     }
 
     /// Takes the former id again, if it belongs to all of the stream up to `position`. Returns
     /// whether it does.
-    pub fn return_at(&mut self, position: u64) -> bool {
+    pub(crate) fn return_at(&mut self, position: u64) -> bool {
         let former = self.second.take_if(|(_, first)| u64::try_from(*first - 1) == Ok(position));
         former.map(|(id, _)| self.id = id).is_some()
     }

@@ -62,7 +62,7 @@ impl Limit {
 pub struct Answer {
     /// Its table of nodes. Absent if it has answered LOADING.
     pub view: Option<Saved>,
-    /// How far its data goes, if it is a replica: [`super::Lineage::replica_data`].
+    /// How far its data goes, if it is a replica: `Lineage::replica_data`.
     pub data: Option<HeldData>,
     /// The id and the offset of its stream.
     pub stream: (String, u64),

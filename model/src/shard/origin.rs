@@ -42,7 +42,7 @@ impl Origin {
     }
 
     /// Returns the line that marks a place at which the stream can continue. It has the whole id.
-    pub fn stream_mark(id: &str, offset: u64) -> Vec<u8> {
+    pub(crate) fn stream_mark(id: &str, offset: u64) -> Vec<u8> {
         [MARK, format!("{id}:{offset}\r\n").as_bytes()].concat()
     }
 

@@ -175,7 +175,7 @@ impl Lineage {
     /// - **Source**: none, Redis has no such rule
     /// - **Worlds**: `shard-restart`, `shard-restart-redis`
     /// - **Seeded faults**: `HidesNewerData` (S18)
-    pub fn replica_data(&self, offset: u64, has_keys: bool) -> Option<ReplicaData<'_>> {
+    pub(crate) fn replica_data(&self, offset: u64, has_keys: bool) -> Option<ReplicaData<'_>> {
         let (id, offset) =
             self.following.and(self.place(offset)).filter(|_| !mutation!(self, HidesNewerData))?;
         let history = &self.history;

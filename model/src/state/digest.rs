@@ -81,7 +81,7 @@ impl NodeState {
     }
 
     /// Returns the digest that traces of format 3 record. It leaves out all state of failovers.
-    pub fn digest_of_format_3(&mut self) -> u64 {
+    pub(crate) fn digest_of_format_3(&mut self) -> u64 {
         let (tables, h) = self.common_digest(None);
         tables ^ h.end()
     }

@@ -102,7 +102,7 @@ impl NodeState {
 
     /// The config epoch that is shown for a node. For a replica with a known master it is that of
     /// the master.
-    pub fn shown_epoch(&self, p: &Peer) -> Epoch {
+    pub(crate) fn shown_epoch(&self, p: &Peer) -> Epoch {
         let of = p.master.filter(|_| p.is_replica()).and_then(|m| self.peer(&m)).unwrap_or(p);
         of.config_epoch
     }

@@ -140,7 +140,7 @@ impl<'a> View<'a> {
     }
 
     /// A node's line of CLUSTER NODES, without its end.
-    pub fn nodes_line(&self, peer: &Peer, stamps: &impl Stamps) -> String {
+    pub(crate) fn nodes_line(&self, peer: &Peer, stamps: &impl Stamps) -> String {
         let mut out = String::new();
         self.write_line(peer, stamps, &mut out);
         out

@@ -5,7 +5,7 @@
 /// `\n`, `\r`, `\t`, `\b`, `\a` and `\xHH` mean what they mean in C, and a backslash before any
 /// other character is left out. In single quotes only `\'` is special. Returns `None` if a quote is
 /// not closed, or if its end is not the end of the word.
-pub fn split_words(line: &[u8]) -> Option<Vec<Vec<u8>>> {
+pub(crate) fn split_words(line: &[u8]) -> Option<Vec<Vec<u8>>> {
     let mut words = Vec::new();
     let mut rest = line;
     loop {

@@ -39,7 +39,7 @@ impl Address {
 }
 
 /// The longest textual address that fits the 46 bytes of the wire with its terminator.
-pub const MAX_IP_LEN: usize = 45;
+pub(crate) const MAX_IP_LEN: usize = 45;
 
 /// The longest hostname that can be announced (server.h `NET_HOST_STR_LEN`, less its terminator).
 pub(crate) const MAX_HOSTNAME_LEN: usize = 255;

@@ -20,7 +20,7 @@ impl NodeState {
     }
 
     /// Returns why this node has the setting and no view yet.
-    pub fn first_view_waits_for(&self) -> Option<String> {
+    pub(crate) fn first_view_waits_for(&self) -> Option<String> {
         let views = self.views.as_ref().filter(|views| views.is_wanted && views.shard.is_none())?;
         let lacks_consent =
             |id: &NodeId| views.founding.as_ref().is_none_or(|it| !it.consenting.contains(id));

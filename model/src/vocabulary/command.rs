@@ -205,7 +205,7 @@ impl Command {
 }
 
 /// Reads a slot from an argument. It must be a decimal number in range.
-pub fn parse_slot(arg: &[u8]) -> Result<Slot, CommandError> {
+pub(crate) fn parse_slot(arg: &[u8]) -> Result<Slot, CommandError> {
     integer(arg)
         .and_then(|n| u16::try_from(n).ok())
         .and_then(|n| Slot::try_from(n).ok())
@@ -297,7 +297,7 @@ fn too_many(name: &[u8]) -> String {
 
 /// Reads a decimal integer of 64 bits like Redis (`string2ll`): no sign but `-`, no leading zeros,
 /// no spaces.
-pub fn integer(arg: &[u8]) -> Option<i64> {
+pub(crate) fn integer(arg: &[u8]) -> Option<i64> {
     let digits = arg.strip_prefix(b"-").unwrap_or(arg);
     let canonical = match digits {
         [b'0'] => arg.len() == 1,

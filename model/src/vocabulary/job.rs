@@ -146,7 +146,7 @@ stages! {
 
 impl Stage {
     /// Whether this is a stage of Redis's migration.
-    pub fn is_of_redis(self) -> bool {
+    pub(crate) fn is_of_redis(self) -> bool {
         (Self::Waiting..=Self::Failed).contains(&self)
     }
 }

@@ -39,7 +39,7 @@ pub const HEADER_LEN: usize = 2256;
 pub const GOSSIP_LEN: usize = 104;
 
 /// How many message types the statistics know: types `0..MESSAGE_TYPES`.
-pub const MESSAGE_TYPES: usize = 11;
+pub(crate) const MESSAGE_TYPES: usize = 11;
 
 /// What CLUSTER INFO calls the types, by number (`cluster_stats_messages_NAME_sent`).
 pub const TYPE_NAMES: [&str; MESSAGE_TYPES] = [
@@ -137,14 +137,14 @@ pub fn frame_length(bytes: &[u8], maximum: usize) -> Result<Option<usize>, Frame
 
 /// Returns the type of the message in `bytes`, or `None` if they are shorter than a header. It is
 /// for the statistics, which count a message before it is checked, and only if its type is below
-/// [`MESSAGE_TYPES`].
+/// `MESSAGE_TYPES`.
 pub fn packet_type(bytes: &[u8]) -> Option<u16> {
     bytes.first_chunk::<HEADER_LEN>().map(|header| u16::from_be_bytes(take(header, at::TYPE)))
 }
 
 impl Message {
     /// The number of its type on the wire, which is an index into [`TYPE_NAMES`] if it is below
-    /// [`MESSAGE_TYPES`].
+    /// `MESSAGE_TYPES`.
     pub fn type_number(&self) -> u16 {
         match &self.body {
             Body::Heartbeat { kind: Heartbeat::Ping, .. } => kind::PING,
