@@ -254,6 +254,7 @@ impl NodeState {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::types::slot::SlotSet;
     use crate::{Address, Body, Config, Effects, Flags, Heartbeat, Input, Link, Message, NoKeys, Peer};
 
     /// The master gets slot 2, reports it, and dies. A heartbeat from before arrives after the
