@@ -1,18 +1,20 @@
 //! What an operator may do at a node of a linearizable shard.
 
-use super::state::Inquiry;
-use super::view::{Stamp, View};
-use super::vocabulary::{Call, Input, Resignation};
 use crate::config::{Config, Keyspace};
 use crate::effect::{Effect, Effects, Reply};
 use crate::input::Dice;
-use crate::migration::{Outcome, Role};
+use crate::input::view::Input;
 use crate::note::Note;
-use crate::protocol::command::{Command, Failover, SetSlot};
 use crate::protocol::step::StepContext;
 use crate::state::NodeState;
+use crate::state::views::Inquiry;
 use crate::types::id::NodeId;
 use crate::types::slot::{Slot, SlotSet};
+use crate::vocabulary::command::{Command, Failover, SetSlot};
+use crate::vocabulary::handover::Outcome;
+use crate::vocabulary::job::Role;
+use crate::vocabulary::view::{Stamp, View};
+use crate::vocabulary::view_call::{Call, Resignation};
 
 const KEY_BY_KEY: &str = "A linearizable shard moves no slot key by key, because a crash could bring deleted keys \
     back. Use `slotproof cluster reshard`, or CLUSTER MIGRATESLOTS";
@@ -27,6 +29,7 @@ impl NodeState {
             Command::Replicate(master) => {
                 master.as_ref().ok().copied() != self.myself().master || self.is_master()
             }
+            Command::ReplicateNoOne => self.myself().master.is_some() || self.is_master(),
             command => matches!(command, Command::Reset { .. }),
         }
     }
@@ -103,7 +106,9 @@ impl NodeState {
             Command::Failover(_) if self.resigns_from().is_some() && !self.is_master() => {
                 "This replica is leaving its shard"
             }
-            Command::Reset { .. } | Command::Replicate(_) if self.leaves_with(command) => {
+            Command::Reset { .. } | Command::Replicate(_) | Command::ReplicateNoOne
+                if self.leaves_with(command) =>
+            {
                 return self.leave_for(command, cx);
             }
             _ => return None,

@@ -4,12 +4,12 @@ use crate::config::{Config, Keyspace};
 use crate::effect::{Effect, Reply, To};
 use crate::input::{Input, Link, Receipt, Timer};
 use crate::message::{Body, GossipEntry, Header, Heartbeat, Message};
-use crate::protocol::command::{Command, Failover};
 use crate::rules::Rules;
 use crate::state::{NodeState, Peer, Stage};
 use crate::types::address::Flags;
 use crate::types::id::{Epoch, NodeId};
 use crate::types::slot::{Slot, SlotSet};
+use crate::vocabulary::command::{Command, Failover};
 
 pub(super) const DOWN: Flags = Flags::PFAIL.with(Flags::FAIL);
 
@@ -233,7 +233,12 @@ impl<'a> Observed<'a> {
             && self.old.election.stage == Stage::Asking
             && !matches!(
                 self.accepted(),
-                Some(Command::Failover(Failover::Takeover) | Command::Reset { .. } | Command::Replicate(_))
+                Some(
+                    Command::Failover(Failover::Takeover)
+                        | Command::Reset { .. }
+                        | Command::Replicate(_)
+                        | Command::ReplicateNoOne
+                )
             )
             && !self.is_called_master()
             && !self.breaks_circle()
