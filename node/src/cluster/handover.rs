@@ -9,8 +9,9 @@ use slotproof_model::{Body, Link, Message, NodeId, Peer, To, views, wire};
 use super::bus::clocks::Millis;
 use super::{Cluster, roll};
 use crate::engine::Server;
-use crate::persistence::{Barrier, Waiter};
-use crate::replication::CurrentData;
+use crate::persistence::Waiter;
+use crate::shard::CurrentData;
+use crate::storage::Barrier;
 use crate::trace::{Event, frame_hash};
 
 /// The shortest time between two lines in the log about calls that are dropped.

@@ -17,8 +17,8 @@ use super::{Cluster, cannot_save, migration, show, views};
 use crate::config::key;
 use crate::engine::{Call, ClusterHook, Control, Place, Server};
 use crate::net::{Connection, PortListener, accept_now};
-use crate::replication::seed;
 use crate::resp::Args;
+use crate::shard::seed;
 use crate::trace::{Event, ShardEvent};
 
 /// How many waiting connections of the bus a node looks at in one go, while it has not joined.

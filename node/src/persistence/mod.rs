@@ -22,7 +22,6 @@ mod writing;
 use crate::data::{Garbage, ValueRef};
 use crate::memory;
 
-pub(crate) use crate::storage::{Barrier, DataFiles, convert_files, load_journals};
 pub(crate) use appending::{Aof, Requests};
 pub(crate) use dump::RawStep;
 pub use dump::{Dump, DumpStep};

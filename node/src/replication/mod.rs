@@ -18,8 +18,8 @@ use slotproof_model::shard::Event;
 use crate::config::key;
 use crate::engine::Server;
 use crate::resp::OwnedArgs;
+use crate::shard::seed;
 
-pub(crate) use crate::shard::{CurrentData, Replica, Report, seed};
 pub(crate) use copy_from_replica::copy_from_replica;
 pub(crate) use failover::REQUEST;
 pub use repeater::Repeater;

@@ -20,8 +20,9 @@ use super::remarks::Remarks;
 use crate::config::key;
 use crate::engine::{Control, Shared};
 use crate::net::{Client, Dialer, Login, probe};
-use crate::persistence::{Loading, convert_files, load_journals};
+use crate::persistence::Loading;
 use crate::replication::copy_from_replica;
+use crate::storage::{convert_files, load_journals};
 use crate::trace::{ShardEvent, TraceWriter, Tracer};
 
 /// How often the log repeats why this node stays out.

@@ -8,7 +8,7 @@ use slotproof_model::{NodeId, Peer};
 
 use crate::cluster::Cluster;
 use crate::engine::{Close, Control, Server, Session};
-use crate::replication::{Replica, Report};
+use crate::shard::{Replica, Report};
 
 /// A replica acknowledges each second. It counts as stopped after this time.
 const SILENT_MS: i64 = 3000;

@@ -11,7 +11,8 @@ use crate::cluster::Cluster;
 use crate::cluster::bus::clocks::Millis;
 use crate::config::key;
 use crate::engine::{IMPORT_LACKS_MEMORY, Server};
-use crate::persistence::{Barrier, DataFiles, Waiter};
+use crate::persistence::Waiter;
+use crate::storage::{Barrier, DataFiles};
 
 /// How long an obstacle may last before the announcement. A replica connects again within a second.
 const GRACE_MS: Millis = 2000;
