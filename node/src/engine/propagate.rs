@@ -180,7 +180,7 @@ impl Propagation {
     }
 
     /// Returns whether there are requests that have not been taken yet.
-    pub(crate) fn has_writes(&self) -> bool {
+    pub(super) fn has_writes(&self) -> bool {
         !self.writes.is_empty()
     }
 
@@ -360,7 +360,7 @@ impl Server<'_> {
             }
             let control = &mut *self.control;
             let stamps = control.config.yes(key::AOF_TIMESTAMP_ENABLED);
-            control.aof.gather(&writes, stamps.then_some(self.data.now_ms / 1000));
+            control.aof.gather(writes.for_file(), stamps.then_some(self.data.now_ms / 1000));
             if writes.has_long && writes.parts.is_empty() && control.propagation.for_replicas {
                 self.feed_replicas(std::mem::take(&mut writes.bytes).into());
             } else {

@@ -8,7 +8,9 @@
 mod block;
 mod crc64;
 mod cursor;
+mod extent;
 mod file;
+mod item;
 mod load;
 mod lzf;
 mod read;
@@ -26,11 +28,12 @@ use support::is_readable;
 pub(crate) use block::{FULL_BLOCK, add_to_block, block_of_entries, entries_of_block, read_block};
 pub use crc64::crc64;
 pub use file::RdbFile;
-pub use load::{BadFile, Item, RdbReader};
+pub use item::{BadFile, Item};
+pub use load::RdbReader;
 pub(crate) use seal::{Piece, Sealer};
 pub(crate) use support::Dialect;
 
-/// The RDB version of Redis 7.0, which is written unless the data needs a later [`Dialect`].
+/// The RDB version of Redis 7.0, which is written unless the data needs a later `Dialect`.
 pub const RDB_VERSION: u16 = 10;
 
 /// The field of a file that names an open import of slots, with the words of its ESTABLISH.

@@ -7,15 +7,16 @@ use std::time::{Duration, Instant};
 
 use slotproof_model::{Route, Slot, key_slot};
 
+use super::Compiled;
 use super::access::lend;
-use super::{Compiled, Script};
 use crate::config::key;
 use crate::engine::access::Origin;
-use crate::engine::dispatch::{MISCONF, OOM, note_refusal, route, run};
+use crate::engine::dispatch::{note_refusal, run};
 use crate::engine::propagate::Mark;
-use crate::engine::{Call, Command, Flag, Place, Server, ShutdownRules};
+use crate::engine::refusals::{MASTERDOWN, MISCONF, OOM};
+use crate::engine::request::route;
+use crate::engine::{Call, Command, Flag, Place, Script, Server, ShutdownRules};
 use crate::lua::Flags;
-use crate::replication::MASTERDOWN;
 use crate::resp::{Args, OwnedArgs, Reply};
 
 /// The time between two turns of the cluster bus during a script, at least.
@@ -70,9 +71,9 @@ impl Run {
 #[derive(Debug)]
 pub(crate) struct RunningFunction<'r> {
     /// The request that called it.
-    pub request: Args<'r>,
+    pub(crate) request: Args<'r>,
     /// How long it has run.
-    pub duration: Duration,
+    pub(crate) duration: Duration,
 }
 
 impl Call<'_> {
