@@ -11,20 +11,20 @@ mod common;
 use std::sync::Arc;
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
-use slotproof_model::check::explore::{Explorer, spawn_bfs_counts};
+use slotproof_model::check::explore::spawn_bfs_counts;
 use slotproof_model::check::scenario::Scenario;
 use slotproof_model::check::world::World;
 
 fn benches(c: &mut Criterion) {
     let scenario = Scenario::built_in("fd-3-cut-out").expect("a built-in scenario");
     let world = Arc::new(World::new(scenario).expect("a world"));
-    let states = Explorer::new(&*world).run().states;
+    let states = world.search().only([]).run().expect("a report").states;
     assert_eq!(spawn_bfs_counts(Arc::clone(&world), 1).states, states);
 
     let mut group = c.benchmark_group("explore");
     group.sampling_mode(criterion::SamplingMode::Flat).throughput(Throughput::Elements(states as u64));
     group.bench_function("slotproof", |b| {
-        b.iter(|| Explorer::new(&*world).properties(world.all_properties()).run().states);
+        b.iter(|| world.search().run().expect("a report").states);
     });
     group.bench_function("stateright", |b| b.iter(|| spawn_bfs_counts(Arc::clone(&world), 1).states));
     group.finish();

@@ -3,7 +3,7 @@
 use std::fs;
 use std::ops::ControlFlow;
 
-use slotproof_model::check::explore::{Explorer, Shortage, Storage};
+use slotproof_model::check::explore::{Shortage, Storage};
 use slotproof_model::check::scenario::{BUILT_IN, Scenario};
 use slotproof_model::check::world::World;
 
@@ -37,20 +37,18 @@ fn attempt(
     mut reports: usize,
 ) -> Result<Found, String> {
     let world = World::new(scenario.clone()).expect("a world");
-    let explorer =
-        Explorer::new(&world).properties(world.all_properties()).max_states(most).on_progress(|_| {
-            reports -= 1;
-            if reports == 0 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-        });
-    let result = World::explored_with(explorer, threads, storage);
-    let (report, shortage) = result.map_err(|e| e.to_string())?;
+    let search = world.search().max_states(most).on_progress(|_| {
+        reports -= 1;
+        if reports == 0 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    });
+    let report = search.threads(threads).storage(storage.clone()).run().map_err(|e| e.to_string())?;
     let notes =
         (world.untried(), world.excused_writes(), world.elections_fail(), world.assumed_connections());
     let bottoms = &report.bottoms;
     let counts =
         (report.generated, report.complete_depth, bottoms.quiescent, bottoms.stuck, bottoms.unjudged);
     let text = format!("{}\n{notes:?}\n{counts:?}", report.display(&world));
-    Ok(Found { text, states: report.states, is_finished: report.finished(), shortage })
+    Ok(Found { text, states: report.states, is_finished: report.finished(), shortage: report.shortage })
 }
 
 const ALL: usize = usize::MAX;

@@ -15,7 +15,7 @@ pub mod worlds;
 
 use std::sync::Arc;
 
-use slotproof_model::check::explore::{Explorable, Explorer, Outcome, Report};
+use slotproof_model::check::explore::{Explorable, Outcome, Report};
 use slotproof_model::check::scenario::Scenario;
 use slotproof_model::check::world::World;
 
@@ -46,7 +46,7 @@ pub fn explore(scenario: Scenario) -> Explored {
 /// If the scenario is wrong.
 pub fn explore_with(scenario: Scenario, threads: usize) -> Explored {
     let world = Arc::new(World::new(scenario).expect("a scenario that can be built"));
-    let report = World::explored(Explorer::new(&*world).properties(world.all_properties()), threads);
+    let report = world.search().threads(threads).run().expect("a report");
     Explored { world, report }
 }
 

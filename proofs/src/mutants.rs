@@ -3,7 +3,6 @@
 use std::io::{self, BufRead, Write};
 use std::time::Instant;
 
-use slotproof_model::check::explore::Explorer;
 use slotproof_model::check::questions::Asks;
 use slotproof_model::check::scenario::{Expect, Scenario};
 use slotproof_model::check::world::World;
@@ -52,9 +51,9 @@ pub fn serve(stops_at_violation: bool, reached: fn() -> String) -> io::Result<()
         let mut properties = world.all_properties();
         properties.retain(|it| !known.contains(&it.name()) && !is_example(it.name()));
         let mut violated = Vec::from_iter(properties.iter().map(|it| it.name().to_owned()));
-        let search =
-            Explorer::new(&world).properties(properties).max_states(most.parse().map_err(io::Error::other)?);
-        let report = World::explored(if stops_at_violation { search.stop_at_violation() } else { search }, 1);
+        let search = world.search().only(properties).max_states(most.parse().map_err(io::Error::other)?);
+        let search = if stops_at_violation { search.stop_at_violation() } else { search };
+        let report = search.run().expect("a report");
         violated.retain(|name| report.counterexample(name).is_some());
         let millis = began.elapsed().as_millis();
         writeln!(io::stdout(), "{}\t{millis}\t{}\t{}", report.states, violated.join("|"), reached())?;

@@ -3,7 +3,7 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-use slotproof_model::check::explore::{Explorer, Report as Explored, Verdict};
+use slotproof_model::check::explore::{Property, Report as Explored, Verdict};
 use slotproof_model::check::scenario::{Belief, Expect, Initially, NodeSpec, OperatorSpec, Scenario};
 use slotproof_model::check::world::World;
 use slotproof_model::{NodeState, Report, Todo};
@@ -19,20 +19,25 @@ pub(crate) type Seen = HashSet<Nodes>;
 /// contents.
 fn combinations(
     world: &World,
-    explorer: Explorer<'_, World>,
+    properties: Vec<Property<World>>,
 ) -> (Explored<World>, impl Iterator<Item = Nodes>) {
     let mut seen: HashMap<Vec<(*const NodeState, u8)>, Nodes> = HashMap::new();
-    let report = World::explored_states(explorer, &mut |s| {
-        let nodes = world.node_states(s);
-        let places = nodes.iter().map(|(node, keys)| (Arc::as_ptr(node), *keys)).collect();
-        seen.entry(places).or_insert(nodes);
-    });
+    let report = world
+        .search()
+        .only(properties)
+        .visitor(|s| {
+            let nodes = world.node_states(s);
+            let places = nodes.iter().map(|(node, keys)| (Arc::as_ptr(node), *keys)).collect();
+            seen.entry(places).or_insert(nodes);
+        })
+        .run()
+        .expect("a report");
     (report, seen.into_values())
 }
 
 pub(crate) fn node_states(scenario: Scenario) -> (Seen, usize) {
     let world = World::new(scenario).expect("a world");
-    let (report, seen) = combinations(&world, Explorer::new(&world));
+    let (report, seen) = combinations(&world, Vec::new());
     assert!(report.complete(), "explored to the end");
     (seen.collect(), report.states)
 }
@@ -97,7 +102,7 @@ const QUEUES_TWO_NODES: usize = 27;
 fn one_set_within_capacities(scenario: &Scenario, queues: &[u8], parked: &[(u8, u8)]) -> usize {
     let explored = |s: Scenario| {
         let world = World::new(s).expect("a world");
-        let (report, seen) = combinations(&world, Explorer::new(&world));
+        let (report, seen) = combinations(&world, Vec::new());
         assert!(report.bounds.iter().all(|b| *b == "link capacity"), "{:?}", report.bounds);
         seen.collect::<Seen>()
     };
@@ -313,9 +318,7 @@ fn remembered_steps_equal_computed_steps() {
 fn one_thread_and_two_find_the_same() {
     for name in ["gossip-collision", "migration-crash", "fd-5-crash"] {
         let world = World::new(built_in(name)).expect("a world");
-        let [one, two] = [1, 2].map(|threads| {
-            World::explored(Explorer::new(&world).properties(world.all_properties()), threads)
-        });
+        let [one, two] = [1, 2].map(|threads| world.search().threads(threads).run().expect("a report"));
         let sizes = |r: &slotproof_model::check::explore::Report<World>| (r.states, r.generated, r.depth);
         assert_eq!(sizes(&one), sizes(&two), "{name}");
         for property in world.scenario().expect.keys() {
@@ -412,16 +415,19 @@ fn same_without_views_of_dead(name: &str) {
         scenario.options.keep_views_of_dead = keeps;
         let world = World::new(scenario).expect("a world");
         let mut seen = HashMap::new();
-        let search = Explorer::new(&world).properties(world.all_properties());
-        let report = World::explored_states(search, &mut |s| {
-            let nodes: Vec<_> = (0..)
-                .zip(world.node_states(s))
-                .map(|(n, (node, keys))| (node, keys, world.is_down(s, n)))
-                .collect();
-            let places: Vec<_> =
-                nodes.iter().map(|(node, keys, down)| (Arc::as_ptr(node), *keys, *down)).collect();
-            seen.entry(places).or_insert(nodes);
-        });
+        let report = world
+            .search()
+            .visitor(|s| {
+                let nodes: Vec<_> = (0..)
+                    .zip(world.node_states(s))
+                    .map(|(n, (node, keys))| (node, keys, world.is_down(s, n)))
+                    .collect();
+                let places: Vec<_> =
+                    nodes.iter().map(|(node, keys, down)| (Arc::as_ptr(node), *keys, *down)).collect();
+                seen.entry(places).or_insert(nodes);
+            })
+            .run()
+            .expect("a report");
         assert!(report.complete(), "{name}: explored to the end");
         let read = |(node, keys, is_down): (Arc<NodeState>, u8, bool)| {
             let me = node.myself();
@@ -578,7 +584,7 @@ fn reports_about_failed_nodes_may_be_cleared() {
             s.options.clear_reports = options;
             let world = World::new(s).expect("a world");
             let bare = |nodes: Nodes| nodes.into_iter().map(|(n, _)| n.without_reports_of_failed()).collect();
-            combinations(&world, Explorer::new(&world)).1.map(bare).collect::<HashSet<Vec<NodeState>>>()
+            combinations(&world, Vec::new()).1.map(bare).collect::<HashSet<Vec<NodeState>>>()
         };
         assert!(cleared(true) == cleared(false), "{name}");
     }
@@ -595,7 +601,7 @@ fn same_sets_but_for_unread_reports(name: &str, stale: u8, change: impl Fn(&mut 
         let world = World::new(s).expect("a world");
         let bare =
             |nodes: Nodes| nodes.into_iter().map(|(n, _)| n.without_reports_of_unsuspected()).collect();
-        let (report, seen) = combinations(&world, Explorer::new(&world).properties(world.all_properties()));
+        let (report, seen) = combinations(&world, world.all_properties());
         assert!(report.complete(), "explored to the end");
         (report.states, seen.map(bare).collect::<HashSet<Vec<NodeState>>>())
     });
@@ -623,7 +629,7 @@ type Thoughts = Vec<(bool, bool, Vec<Report>)>;
 /// Returns what is known about each of these nodes, in all states.
 fn thoughts(s: Scenario, about: &[usize]) -> Vec<HashSet<Thoughts>> {
     let world = World::new(s).expect("a world");
-    let (report, seen) = combinations(&world, Explorer::new(&world).properties(world.all_properties()));
+    let (report, seen) = combinations(&world, world.all_properties());
     assert!(report.complete(), "explored to the end");
     let mut all = vec![HashSet::new(); about.len()];
     for nodes in seen {
@@ -744,6 +750,6 @@ fn every_bound_that_can_be_hit_is_reported() {
     s.faults.lost_replies = 2.into();
     cut(s, "requests astray");
     let world = World::new(quiet("gossip-collision")).expect("a world");
-    let report = World::explored(Explorer::new(&world).max_states(100), 1);
+    let report = world.search().only([]).max_states(100).run().expect("a report");
     assert_eq!(report.verdict(), Verdict::CutOff);
 }

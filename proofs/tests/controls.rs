@@ -1,7 +1,6 @@
 //! Claim: each world that is said to survive a hazard can fail. Its control is the same world within the
 //! same bounds, with other rules, another setting or a seeded fault. It violates what the world promises.
 
-use slotproof_model::check::explore::Explorer;
 use slotproof_model::check::scenario::{BUILT_IN, DataFiles, Expect, Scenario};
 use slotproof_model::check::world::World;
 use slotproof_model::mutation::Mutation;
@@ -130,7 +129,7 @@ fn the_searched_controls_fail() {
         scenario.nodes.iter_mut().for_each(|node| node.former_owners.retain(|_| has_record));
         let world = World::new(scenario).expect("a world");
         let property = world.all_properties().into_iter().filter(|property| property.name() == violated);
-        let report = World::explored(Explorer::new(&world).properties(property).stop_at_violation(), 1);
+        let report = world.search().only(property).stop_at_violation().run().expect("a report");
         assert!(report.counterexample(violated).is_some(), "{name} with {change:?} keeps {violated}");
     }
 }

@@ -1,7 +1,6 @@
 //! Claim: the effects of the core agree with its state (S16), also in corners that the built-in worlds
 //! do not visit. A difference is reported in a world that does not ask for it.
 
-use slotproof_model::check::explore::Explorer;
 use slotproof_model::check::scenario::Scenario;
 use slotproof_model::check::world::World;
 use slotproof_model::mutation::Mutation;
@@ -72,8 +71,8 @@ fn a_forgotten_effect_is_reported_with_exchangeable_nodes() {
     let scenario = Scenario { mutation: Some(Mutation::ForgetsRoutes), ..built_in("fd-5-crash") };
     assert!(!scenario.symmetric.is_empty() && !scenario.expect.contains_key("S16"));
     let world = World::new(scenario).expect("a world");
-    let search = Explorer::new(&world).properties(world.all_properties()).stop_at_violation();
-    let report = World::explored(search, 1);
+    let search = world.search().stop_at_violation();
+    let report = search.run().expect("a report");
     let story = world.story("S16", report.counterexample("S16").expect("S16 is violated"));
     assert!(story.complaint.contains("no effect has published"), "{}", story.complaint);
 }

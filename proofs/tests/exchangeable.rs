@@ -1,7 +1,6 @@
 //! Claim: if some nodes of a world are exchangeable, it is enough to explore one of the states that
 //! differ only in the order of these nodes (the key `symmetric`).
 
-use slotproof_model::check::explore::Explorer;
 use slotproof_model::check::retrace::{follow, read};
 use slotproof_model::check::scenario::Scenario;
 use slotproof_model::check::world::World;
@@ -28,8 +27,8 @@ fn all_orders(mut all: Scenario, groups: &[&[&str]]) {
     let all = explore(all);
     let world = World::new(few).expect("a world");
     let mut behind = 0;
-    let search = Explorer::new(&world).properties(world.all_properties());
-    let report = World::explored_states(search, &mut |state| behind += world.worlds_behind(state));
+    let search = world.search();
+    let report = search.visitor(|state| behind += world.worlds_behind(state)).run().expect("a report");
     assert_eq!(behind, all.report.states, "{name}");
     assert!(
         report.states < all.report.states && report.complete() && report.depth == all.report.depth,

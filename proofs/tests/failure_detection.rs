@@ -3,7 +3,7 @@
 //! L6, which the ledger checks.
 
 use slotproof_model::NodeState;
-use slotproof_model::check::explore::{Explorer, Property};
+use slotproof_model::check::explore::Property;
 use slotproof_model::check::world::{World, WorldState};
 use slotproof_proofs::built_in;
 
@@ -20,8 +20,8 @@ fn state(w: &World, s: &WorldState, node: usize) -> std::sync::Arc<NodeState> {
 /// rest.
 fn in_the_end(name: &str, what: &str, condition: fn(&World, &WorldState) -> bool) -> bool {
     let world = World::new(built_in(name)).expect("a world");
-    let search = Explorer::new(&world).property(Property::eventually_always(what, condition));
-    let report = World::explored(search, 1);
+    let search = world.search().only([Property::eventually_always(what, condition)]);
+    let report = search.run().expect("a report");
     assert!(report.complete(), "{name}: explored to the end");
     assert_eq!((report.bottoms.stuck, report.bottoms.unjudged), (0, 0), "{name}");
     report.counterexample(what).is_none()

@@ -5,7 +5,6 @@
 
 use std::sync::Arc;
 
-use slotproof_model::check::explore::Explorer;
 use slotproof_model::check::scenario::{Expect, Scenario};
 use slotproof_model::check::world::World;
 use slotproof_model::mutation::Mutation;
@@ -56,9 +55,8 @@ fn large(caught: &Caught) -> Explored {
 /// Searches a world up to the first violation of a property, or up to this number of states.
 fn search(scenario: Scenario, property: &str, states: usize) -> Explored {
     let world = Arc::new(World::new(only(scenario, property)).expect("a world"));
-    let explorer =
-        Explorer::new(&*world).properties(world.all_properties()).stop_at_violation().max_states(states);
-    let report = World::explored(explorer, 1);
+    let search = world.search().stop_at_violation().max_states(states);
+    let report = search.run().expect("a report");
     Explored { world, report }
 }
 

@@ -1,7 +1,6 @@
 //! Claim: the guarded move avoids each finding about a move key by key that needs no fault, and a key outlives its
 //! target. Each test writes its scripts from the recipe, and has the order of `redis-cli` as its control.
 
-use slotproof_model::check::explore::Explorer;
 use slotproof_model::check::questions::NeverSpec;
 use slotproof_model::check::scenario::{Expect, Scenario};
 use slotproof_model::check::world::World;
@@ -68,7 +67,7 @@ fn violates(world: Scenario, property: &str) {
     let name = format!("{} under {}", world.name, world.rules);
     let world = World::new(world).expect("a world");
     let only = world.all_properties().into_iter().filter(|it| it.name() == property);
-    let report = World::explored(Explorer::new(&world).properties(only).stop_at_violation(), 1);
+    let report = world.search().only(only).stop_at_violation().run().expect("a report");
     assert!(report.counterexample(property).is_some(), "{name}");
 }
 

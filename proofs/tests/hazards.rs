@@ -1,6 +1,5 @@
 //! Claim: the rules of Redis 7.0 have these hazards, with these shortest counterexamples.
 
-use slotproof_model::check::explore::Explorer;
 use slotproof_model::check::scenario::Scenario;
 use slotproof_model::check::world::World;
 use slotproof_proofs::{built_in, explore, found};
@@ -454,9 +453,8 @@ fn h40e_a_master_that_asks_no_peer_destroys_the_data_of_its_replica() {
             );
             let world = World::new(Scenario::parse(&text).expect("a scenario")).expect("a world");
             let loss = world.all_properties().into_iter().filter(|property| property.name() == "loss");
-            let search =
-                Explorer::new(&world).properties(loss.map(|p| p.harmless(false))).stop_at_violation();
-            World::explored(search.max_states(2_000), 1).counterexample("loss").is_some()
+            let search = world.search().only(loss.map(|p| p.harmless(false))).stop_at_violation();
+            search.max_states(2_000).run().expect("a report").counterexample("loss").is_some()
         };
         assert_eq!([false, true].map(reaches), [true, false], "{name}");
     }

@@ -4,8 +4,8 @@
 use std::path::Path;
 
 use slotproof_model::check::explore::Verdict;
-use slotproof_model::check::hunt::Hunt;
 use slotproof_model::check::scenario::{Evidence, Scenario};
+use slotproof_model::check::search::Hunt;
 use slotproof_model::check::world::{Extension, Findings, World};
 use slotproof_model::{Body, Input, OwnRule, Turn};
 use slotproof_proofs::built_in;

@@ -1,6 +1,5 @@
 //! Claim: a world treats budgets and clients as the language of scenarios describes them.
 
-use slotproof_model::check::explore::Explorer;
 use slotproof_model::check::scenario::Scenario;
 use slotproof_model::check::world::World;
 use slotproof_proofs::{Explored, built_in, explore};
@@ -201,7 +200,7 @@ fn a_counterexample_of_another_cause_is_found_without_the_first() {
     let found = |without: &[&str]| {
         let world = World::new(built_in("abort-during-ask")).expect("a world");
         let world = world.without(without.iter().map(ToString::to_string).collect());
-        let report = World::explored(Explorer::new(&world).properties(world.all_properties()), 1);
+        let report = world.search().run().expect("a report");
         (report.counterexample("S6").map(|c| c.path.steps.len()), report.complete())
     };
     assert_eq!(found(&[]), (Some(6), true));

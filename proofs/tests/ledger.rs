@@ -6,9 +6,9 @@
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
 
-use slotproof_model::check::explore::{Explorable, Explorer, Parts, spawn_bfs_counts};
+use slotproof_model::check::explore::{Explorable, Parts, spawn_bfs_counts};
 use slotproof_model::check::questions::Asks;
-use slotproof_model::check::scenario::{BUILT_IN, Expect, Scenario};
+use slotproof_model::check::scenario::{BUILT_IN, Expect};
 use slotproof_model::check::world::{Findings, LEGEND, World};
 use slotproof_proofs::{
     Explored, Row, built_in, counterexamples, explore, explore_with, pages, rules, seeded, worlds,
@@ -563,14 +563,6 @@ fn large_worlds_have_their_counts_at_a_smaller_bound() {
 /// Worlds that never come to rest in some runs: two nodes send each other messages without end.
 const ENDLESS: [&str; 1] = ["migration-bystander"];
 
-/// Explores a world with the properties from which `slotproof check` chooses its counterexamples.
-fn check(scenario: Scenario) -> Explored {
-    let world = Arc::new(World::new(scenario).expect("a world"));
-    let search = Explorer::new(&*world).properties(world.all_properties());
-    let report = World::explored(search.properties(world.properties_with_elections_left()), 1);
-    Explored { world, report }
-}
-
 /// Returns the violated properties, each with the number of steps.
 fn violated(findings: &Findings) -> String {
     let properties = findings.results.iter().filter(|it| it.asks.is_none());
@@ -588,7 +580,7 @@ fn compare((name, stale, states, depth, violated): Row) {
     // Only a node with a seeded fault may break a promise. The promises add no states.
     let is_sound = scenario.mutation.is_none() && scenario.nodes.iter().all(|node| node.mutation.is_none());
     let is_quick = QUICK.contains(&(name, true));
-    let e = check(if is_sound && is_quick { scenario.with_promises() } else { scenario });
+    let e = explore(if is_sound && is_quick { scenario.with_promises() } else { scenario });
     assert!(e.report.complete(), "{name}: explored to the end, {:?}", e.report.bounds);
     assert_eq!((e.report.states, e.report.depth), (states, depth), "{name}: states and depth");
     assert!(e.report.quiescent_not_bottom.is_none(), "{name}: every quiescent state is a bottom");
@@ -822,7 +814,7 @@ fn under_hardened_rules(part: Part, states: Range<usize>) {
     for row in part.of_rows(rows) {
         let mut scenario = built_in(row.0);
         (scenario.stale_headers, scenario.rules) = (row.1, "hardened".into());
-        let e = check(scenario);
+        let e = explore(scenario);
         wrong.extend(added_by_hardened_rules(&e).into_iter().map(|added| (row.0, added)));
         let found = violated(&e.world.findings(&e.report));
         let known = LEFT.iter().find(|(name, _)| *name == row.0).map_or("", |(_, violated)| *violated);
@@ -845,7 +837,7 @@ fn hardened_worlds_violate_nothing_that_holds_under_redis() {
         let world = World::new(scenario).expect("a world");
         for name in names(row.4) {
             let property = world.all_properties().into_iter().filter(|property| property.name() == name);
-            let report = World::explored(Explorer::new(&world).properties(property).stop_at_violation(), 1);
+            let report = world.search().only(property).stop_at_violation().run().expect("a report");
             assert!(
                 report.counterexample(name).is_some(),
                 "{}: {name} holds under the rules of Redis",

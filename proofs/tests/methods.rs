@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use slotproof_model::check::explore::Explorer;
 use slotproof_model::check::meanings::property_in_words;
 use slotproof_model::check::scenario::{Evidence, Scenario};
 use slotproof_model::check::world::World;
@@ -120,8 +119,8 @@ fn search(scenario: Scenario, names: &[&'static str], cells: &mut BTreeMap<&str,
         let is_last = open == [property.name()];
         property.harmless(!is_last)
     });
-    let search = Explorer::new(&world).properties(judged).stop_at_violation().max_states(MAX_STATES);
-    let report = World::explored(search, 1);
+    let search = world.search().only(judged).stop_at_violation().max_states(MAX_STATES);
+    let report = search.run().expect("a report");
     for name in open {
         let found = if report.counterexample(name).is_some() { Cell::Violated } else { at_best };
         let is_shown =

@@ -5,9 +5,10 @@ use std::collections::{BTreeSet, HashSet};
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
 
-use slotproof_model::check::explore::{Explorable, Explorer, Property, Report};
+use slotproof_model::check::explore::{Explorable, Property, Report};
 use slotproof_model::check::scenario::Scenario;
-use slotproof_model::check::world::{PartialOrder, Reduction, World, WorldState};
+use slotproof_model::check::search::{Search, Strategy};
+use slotproof_model::check::world::{World, WorldState};
 use slotproof_proofs::{Row, built_in};
 
 use crate::ledger::LEDGER;
@@ -16,12 +17,12 @@ use crate::parts::{Part, in_parts};
 /// States without their messages.
 type Seen = Arc<Mutex<HashSet<WorldState>>>;
 
-fn search(world: &World) -> Explorer<'_, World> {
-    Explorer::new(world).properties(world.all_properties())
+fn search(world: &World) -> Search<'_> {
+    world.search().only(world.all_properties())
 }
 
 /// Returns a search that collects all its states, and those at rest.
-fn watched(world: &World) -> (Explorer<'_, World>, [Seen; 2]) {
+fn watched(world: &World) -> (Search<'_>, [Seen; 2]) {
     let seen = [Seen::default(), Seen::default()];
     let [all, at_rest] = seen.clone().map(|seen| {
         move |_: &World, state: &WorldState| {
@@ -39,12 +40,13 @@ fn violated(report: &Report<World>) -> BTreeSet<&str> {
 }
 
 /// Returns what differs between the two searches.
-fn differences(scenario: Scenario, settings: &PartialOrder) -> Vec<&'static str> {
+fn differences(scenario: Scenario, strategy: Strategy) -> Vec<&'static str> {
     let world = World::new(scenario).unwrap();
     let ((first, seen), (second, expected)) = (watched(&world), watched(&world));
-    let (reduced, how) = World::explored_reduced(first, settings);
+    let reduced = first.strategy(strategy).run().unwrap();
+    let how = reduced.reduction.as_ref().unwrap();
     let untried = world.untried();
-    let whole = World::explored(second, 1);
+    let whole = second.run().expect("a report");
     eprintln!("{}: {} states, and {:?} in the passes", world.scenario().name, whole.states, how.passes);
     let is_run = |name: &&str| {
         let path = &reduced.counterexample(name).unwrap().path;
@@ -70,7 +72,8 @@ fn scenario(&(name, stale_headers, ..): &Row) -> Scenario {
 
 fn is_reducible(row: &Row) -> bool {
     let world = World::new(scenario(row)).unwrap();
-    !World::explored_reduced(search(&world).max_states(1), &PartialOrder::default()).1.passes.is_empty()
+    let report = search(&world).strategy(Strategy::PartialOrder).max_states(1).run().unwrap();
+    !report.reduction.unwrap().passes.is_empty()
 }
 
 /// Compares a part of the reducible worlds that have this number of states. Returns how many all
@@ -80,7 +83,7 @@ fn compare(part: Part, states: Range<usize>) -> usize {
     let compared = part
         .of_rows(rows.iter().copied())
         .into_iter()
-        .map(|row| (row.0, differences(scenario(row), &PartialOrder::default())));
+        .map(|row| (row.0, differences(scenario(row), Strategy::PartialOrder)));
     let wrong: Vec<_> = compared.filter(|(_, differences)| !differences.is_empty()).collect();
     assert!(wrong.is_empty(), "{wrong:?}");
     rows.len()
@@ -104,28 +107,31 @@ fn larger_worlds_are_equal_both_ways(part: Part) {
 
 #[test]
 fn the_comparison_catches_a_reduction_that_ignores_the_future() {
-    let mut settings = PartialOrder::default();
-    assert_eq!(differences(built_in("atomic-valkey-and-back"), &settings), [""; 0]);
-    settings.ignores_the_future = true;
-    assert!(differences(built_in("atomic-valkey-and-back"), &settings).contains(&"verdicts"));
+    assert_eq!(differences(built_in("atomic-valkey-and-back"), Strategy::PartialOrder), [""; 0]);
+    assert!(
+        differences(built_in("atomic-valkey-and-back"), Strategy::PartialOrderWithoutFutures)
+            .contains(&"verdicts")
+    );
 }
 
-fn reduced(name: &str, threads: usize, max_states: usize) -> (Report<World>, Reduction) {
-    let (world, mut settings) = (World::new(built_in(name)).unwrap(), PartialOrder::default());
-    settings.threads = threads;
-    World::explored_reduced(search(&world).max_states(max_states), &settings)
+fn reduced(name: &str, threads: usize, max_states: usize) -> Report<World> {
+    let world = World::new(built_in(name)).unwrap();
+    search(&world).strategy(Strategy::PartialOrder).threads(threads).max_states(max_states).run().unwrap()
 }
 
 #[test]
 #[ignore = "slow"]
 fn the_passes_have_these_numbers_of_states() {
     for threads in [1, 2] {
-        assert_eq!(reduced("two-operators-fight", threads, usize::MAX).1.passes, [1_391, 57_580]);
+        assert_eq!(
+            reduced("two-operators-fight", threads, usize::MAX).reduction.unwrap().passes,
+            [1_391, 57_580]
+        );
     }
 }
 
 #[test]
 fn a_search_that_ends_early_has_no_complete_depth() {
-    let (report, _) = reduced("two-operators-fight", 1, 300);
+    let report = reduced("two-operators-fight", 1, 300);
     assert_eq!((report.complete(), report.complete_depth), (false, 0));
 }

@@ -1,7 +1,6 @@
 //! Claim: under the hardened rules, a slot that moves again and again without a pause keeps its keys.
 //! Each chain of three moves among three masters is tried, for each order of their epochs.
 
-use slotproof_model::check::explore::Explorer;
 use slotproof_model::check::scenario::{Evidence, Scenario};
 use slotproof_model::check::world::World;
 use slotproof_proofs::explore;
@@ -60,9 +59,7 @@ fn assert_holds(scenario: Scenario, evidence: Evidence) {
 fn deletes_keys(scenario: Scenario) -> bool {
     let world = World::new(scenario).expect("a world");
     let s10 = world.all_properties().into_iter().filter(|property| property.name() == "S10");
-    World::explored(Explorer::new(&world).properties(s10).stop_at_violation(), 1)
-        .counterexample("S10")
-        .is_some()
+    world.search().only(s10).stop_at_violation().run().expect("a report").counterexample("S10").is_some()
 }
 
 fn chains() -> impl Iterator<Item = (&'static str, [u8; 3])> {

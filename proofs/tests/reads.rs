@@ -3,7 +3,7 @@
 
 use std::collections::HashSet;
 
-use slotproof_model::check::explore::{Explorable, Explorer, Property, Verdict};
+use slotproof_model::check::explore::{Explorable, Property, Verdict};
 use slotproof_model::check::properties::Copy;
 use slotproof_model::check::scenario::{Evidence, Scenario};
 use slotproof_model::check::world::{Deed, Findings, Standing, World, WorldState};
@@ -169,8 +169,7 @@ fn a_replica_may_be_old_and_is_not_judged_by_a_key_that_clients_delete() {
 fn skipped_states_change_no_counterexample() {
     let world = world("atomic-valkey", "");
     let [skipping, whole] = [None, Some(Property::always("any", |_: &World, _| true))].map(|other| {
-        let report =
-            World::explored(Explorer::new(&world).properties(world.read_properties()).properties(other), 1);
+        let report = world.search().only(world.read_properties()).properties(other).run().expect("a report");
         report.counterexample("S21").expect("a stale read").path.end().clone()
     });
     assert_eq!(skipping, whole);

@@ -3,9 +3,9 @@
 
 use std::ops::Range;
 
-use slotproof_model::check::explore::{Explorer, Report};
-use slotproof_model::check::hunt::Hunt;
+use slotproof_model::check::explore::Report;
 use slotproof_model::check::scenario::{Options, Scenario};
+use slotproof_model::check::search::Hunt;
 use slotproof_model::check::world::{Extension, Findings, Reads, World};
 use slotproof_proofs::{Row, built_in};
 
@@ -25,8 +25,8 @@ fn plain(&(name, stale_headers, ..): &Row) -> Scenario {
 
 fn searched(scenario: Scenario, max_states: usize) -> (World, Report<World>) {
     let world = World::new(scenario).unwrap();
-    let search = Explorer::new(&world).properties(world.all_properties()).max_states(max_states);
-    let report = World::explored(search.properties(world.properties_with_elections_left()), 1);
+    let search = world.search().max_states(max_states);
+    let report = search.run().expect("a report");
     (world, report)
 }
 

@@ -3,7 +3,6 @@
 //! switch that they change.
 
 use slotproof_model::check::cards::{cards, faults, switches};
-use slotproof_model::check::explore::Explorer;
 use slotproof_model::check::scenario::{BUILT_IN, Expect};
 use slotproof_model::check::world::World;
 use slotproof_model::rules::{Coverage, KnownBug, Need, Product, Rules, Version};
@@ -105,7 +104,7 @@ fn fails_without(switch: &str, name: &str, violated: &str) -> bool {
     assert!(is_promised || is_denied, "{name} does not expect that {violated} holds");
     assert!(LEDGER.iter().any(|row| row.0 == name), "{name} is not in the ledger");
     let property = world.all_properties().into_iter().filter(|property| property.name() == violated);
-    let report = World::explored(Explorer::new(&world).properties(property).stop_at_violation(), 1);
+    let report = world.search().only(property).stop_at_violation().run().expect("a report");
     report.counterexample(violated).is_some()
 }
 

@@ -6,7 +6,6 @@ use std::path::Path;
 use std::sync::Arc;
 
 use slotproof_model::NodeState;
-use slotproof_model::check::explore::Explorer;
 use slotproof_model::check::scenario::Scenario;
 use slotproof_model::check::world::World;
 use slotproof_proofs::{built_in, explore};
@@ -81,7 +80,7 @@ fn missed(schedules: u8) -> (Vec<String>, usize) {
         let world = World::new((*scenario).clone()).expect("a world");
         let is_expected = |name: &str| scenario.expect.contains_key(name);
         let properties = world.all_properties().into_iter().filter(|it| is_expected(it.name()));
-        let report = World::explored(Explorer::new(&world).properties(properties).stop_at_violation(), 1);
+        let report = world.search().only(properties).stop_at_violation().run().expect("a report");
         scenario.expect.keys().all(|name| report.counterexample(name).is_none())
     };
     let mut names: Vec<String> = scenarios.iter().filter(is_missed).map(|it| it.name.clone()).collect();

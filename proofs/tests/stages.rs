@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use slotproof_model::check::explore::{Explorable, Explorer};
+use slotproof_model::check::explore::Explorable;
 use slotproof_model::check::scenario::Scenario;
 use slotproof_model::check::world::{JobDeed, World, WorldState};
 use slotproof_model::migration::{JobEffect, JobInput, Stage};
@@ -16,7 +16,7 @@ fn like(name: &str, lines: &str) -> Scenario {
 
 fn for_each_state(scenario: Scenario, mut visit: impl FnMut(&World, &WorldState)) {
     let world = World::new(scenario).expect("a world");
-    World::explored_states(Explorer::new(&world).max_states(30_000), &mut |state| visit(&world, state));
+    world.search().only([]).max_states(30_000).visitor(|state| visit(&world, state)).run().expect("a report");
 }
 
 /// Each line has a protocol, and the stages that are its own or that it shares.
@@ -176,12 +176,17 @@ fn a_replica_that_confirms_before_its_journal_starts_without_the_moved_key() {
         let (source, replica, mut lacks) = (0, 2, false);
         let has_key = |state: &WorldState, node: usize| world.copies(state, 0)[node].is_some();
         // A full synchronisation follows the start, and empties the replica while it loads.
-        let report = World::explored_states(Explorer::new(&world), &mut |state| {
-            let is_lacking = |next: &WorldState| world.is_up(next, replica) && !has_key(next, replica);
-            lacks |= world.is_down(state, replica)
-                && !has_key(state, source)
-                && world.next_states(state).iter().any(is_lacking);
-        });
+        let report = world
+            .search()
+            .only([])
+            .visitor(|state| {
+                let is_lacking = |next: &WorldState| world.is_up(next, replica) && !has_key(next, replica);
+                lacks |= world.is_down(state, replica)
+                    && !has_key(state, source)
+                    && world.next_states(state).iter().any(is_lacking);
+            })
+            .run()
+            .expect("a report");
         assert!(report.complete());
         lacks
     };

@@ -3,9 +3,10 @@
 
 use std::ops::{ControlFlow, Range};
 
-use slotproof_model::check::explore::{Explorable, Explorer, Report};
+use slotproof_model::check::explore::{Explorable, Report};
 use slotproof_model::check::scenario::Scenario;
-use slotproof_model::check::world::{Unfinished, World};
+use slotproof_model::check::search::{Search, SearchError, Strategy, Unfinished};
+use slotproof_model::check::world::World;
 use slotproof_proofs::{Row, built_in};
 
 use crate::ledger::LEDGER;
@@ -15,11 +16,15 @@ const MEMORY: usize = 3 << 30;
 /// Sets are slow in a world whose states differ mostly in their streams.
 const MAX_WORK: u64 = 30_000_000;
 
-fn search(world: &World) -> Explorer<'_, World> {
-    Explorer::new(world)
-        .properties(world.all_properties())
-        .properties(world.properties_with_elections_left())
-        .properties(world.read_properties())
+fn search(world: &World) -> Search<'_> {
+    world.search().properties(world.read_properties())
+}
+
+fn as_sets(search: Search<'_>, max_bytes: usize) -> Result<Report<World>, Unfinished> {
+    search.strategy(Strategy::Sets { max_bytes }).run().map_err(|error| match error {
+        SearchError::Sets(why) => why,
+        other => panic!("{other}"),
+    })
 }
 
 fn violated(report: &Report<World>) -> Vec<&str> {
@@ -38,7 +43,7 @@ fn outcome(world: &World, report: &Report<World>) -> String {
 /// Says how the searches differ. Each has a world of its own, because a world remembers what was tried.
 fn difference(scenario: &Scenario, max_work: u64) -> Result<Option<String>, Unfinished> {
     let [world, other] = [(); 2].map(|()| World::new(scenario.clone()).unwrap());
-    let report = World::explored_as_sets(within(search(&world), max_work), MEMORY)?;
+    let report = as_sets(within(search(&world), max_work), MEMORY)?;
     for name in violated(&report) {
         let path = &report.counterexample(name).unwrap().path;
         let before = std::iter::once(&path.start).chain(path.steps.iter().map(|step| &step.state));
@@ -46,11 +51,12 @@ fn difference(scenario: &Scenario, max_work: u64) -> Result<Option<String>, Unfi
             assert_eq!(world.take(from, &step.action).to.as_ref(), Some(&step.state));
         }
     }
-    let (found, expected) = (outcome(&world, &report), outcome(&other, &World::explored(search(&other), 1)));
+    let (found, expected) =
+        (outcome(&world, &report), outcome(&other, &search(&other).run().expect("a report")));
     Ok((found != expected).then(|| format!("{found}, and not {expected}")))
 }
 
-fn within(search: Explorer<'_, World>, max_work: u64) -> Explorer<'_, World> {
+fn within(search: Search<'_>, max_work: u64) -> Search<'_> {
     search.on_progress(move |at| {
         if at.generated < max_work { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     })
@@ -104,8 +110,7 @@ fn ordinary(name: &str) -> Scenario {
 /// Returns the number of states of a world in which everything holds, and everything is tried.
 fn states_without_violation(scenario: Scenario) -> usize {
     let world = World::new(scenario).unwrap();
-    let report =
-        World::explored_as_sets(Explorer::new(&world).properties(world.all_properties()), MEMORY).unwrap();
+    let report = as_sets(world.search(), MEMORY).unwrap();
     assert!(report.complete());
     assert_eq!(violated(&report), [""; 0]);
     assert_eq!(world.findings(&report).untried, [""; 0]);
@@ -135,8 +140,8 @@ fn the_ordinary_cluster_is_explored_to_the_end() {
 fn a_search_that_does_not_end_has_no_result() {
     let world = World::new(ordinary("redis-setslot")).unwrap();
     let stopped = within(search(&world), 2_000);
-    assert_eq!(World::explored_as_sets(stopped, MEMORY).err(), Some(Unfinished::Stopped));
-    assert_eq!(World::explored_as_sets(search(&world), 1 << 20).err(), Some(Unfinished::TooLarge));
+    assert_eq!(as_sets(stopped, MEMORY).err(), Some(Unfinished::Stopped));
+    assert_eq!(as_sets(search(&world), 1 << 20).err(), Some(Unfinished::TooLarge));
     let sample = World::new(built_in("gossip-collision-2")).unwrap().without(vec!["PING".into()]);
-    assert!(matches!(World::explored_as_sets(search(&sample), MEMORY), Err(Unfinished::Unfit(_))));
+    assert!(matches!(as_sets(search(&sample), MEMORY), Err(Unfinished::Unfit(_))));
 }

@@ -9,9 +9,10 @@ use slotproof::input::read_text;
 use slotproof::report::check::limits::{self, Limit, Limits};
 use slotproof::report::check::{Method, News, Run, Status, property_as_subject, violation_in_words};
 use slotproof_model::Rules;
+use slotproof_model::check::explore::Reduction;
 use slotproof_model::check::limits::MAX_WORLD_BYTES;
 use slotproof_model::check::scenario::{BUILT_IN, Evidence, Expect, PROPERTIES, Scenario, ScenarioError};
-use slotproof_model::check::world::{LEGEND, Reduction};
+use slotproof_model::check::world::LEGEND;
 use slotproof_model::check::{language, retrace};
 
 use super::exit::Exit;

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-use slotproof_model::check::explore::{Explorable, Explorer, Path, PathStep};
+use slotproof_model::check::explore::{Explorable, Path, PathStep};
 use slotproof_model::check::questions::Asks;
 use slotproof_model::check::scenario::{Scenario, ScenarioError};
 use slotproof_model::check::world::{Change, Event, Sequence, Story, World, WorldState};
@@ -55,8 +55,8 @@ impl Browser {
     /// If the scenario describes no world.
     pub fn new(scenario: Scenario) -> Result<Self, ScenarioError> {
         let world = World::new(scenario)?;
-        let search = Explorer::new(&world).properties(world.all_properties()).max_states(MAX_SEARCHED);
-        let report = World::explored(search, 1);
+        let search = world.search().only(world.all_properties()).max_states(MAX_SEARCHED);
+        let report = search.run().expect("a search in memory");
         let nevers = world.questions().iter().filter(|q| q.asks == Asks::Never).map(|q| q.name.as_str());
         let properties: Vec<&str> = world.expectations(&report).into_iter().map(|(name, _)| name).collect();
         let names: Vec<&str> = properties.iter().copied().chain(nevers).collect();

@@ -25,8 +25,8 @@ use slotproof::manager::WayOn;
 use slotproof::report::check::Method;
 use slotproof_model::check::compare::{Comparison, Shift};
 use slotproof_model::check::explore::Storage;
-use slotproof_model::check::hunt::Hunt;
 use slotproof_model::check::scenario::Scenario;
+use slotproof_model::check::search::Hunt;
 use slotproof_model::check::spec::RoleSearch;
 use slotproof_model::check::world::{Extension, Judged, Reads, World};
 use slotproof_model::{Message, NodeState, OwnRule, RouteTable, Rules, Turn, recipe};
@@ -46,7 +46,7 @@ fn members<R: OwnRule>(rule: R, node: &mut NodeState, method: &Method<'_>, stora
         Scenario::reduced,
         Scenario::built_in_family,
     );
-    let _ = (World::explored_as_sets, World::content_counts, World::story, World::sequence);
+    let _ = (World::search, World::content_counts, World::story, World::sequence);
     let _ = (Extension::reads, Reads::Reports, Hunt::extended, Hunt::advance, Hunt::add_to);
     let _ = (Comparison::of_rule, Comparison::worlds_with, Comparison::breaks_nothing, Shift::Fixed);
     let _ = (|it: &RoleSearch, rule: R| it.run_with_rule(rule), RoleSearch::all_actions);

@@ -11,12 +11,13 @@ mod own_rule;
 mod questions;
 mod retrace;
 mod scenario;
+mod search;
 mod slow_replica;
 mod spawn_bfs;
 mod streams;
 mod world;
 
-use slotproof_model::check::explore::{Explorer, Report};
+use slotproof_model::check::explore::Report;
 use slotproof_model::check::scenario::Scenario;
 use slotproof_model::check::world::World;
 
@@ -27,5 +28,5 @@ fn built_in(name: &str) -> World {
 
 /// Explores a world, and judges its properties and questions.
 fn explored(world: &World) -> Report<World> {
-    World::explored(Explorer::new(world).properties(world.all_properties()), 1)
+    world.search().only(world.all_properties()).run().expect("a report")
 }

@@ -1,7 +1,7 @@
 //! Tests which conditions are read, which are refused, and that the answers agree with the named
 //! properties.
 
-use slotproof_model::check::explore::{Explorer, Report};
+use slotproof_model::check::explore::Report;
 use slotproof_model::check::questions::Condition;
 use slotproof_model::check::scenario::{Scenario, ScenarioError};
 use slotproof_model::check::world::World;
@@ -165,11 +165,16 @@ fn symmetric_nodes_do_not_falsify_an_answer() {
         let world = World::new(scenario).expect("a world");
         let conditions = orders.map(|state| Condition::read(world.scenario(), state).expect("a condition"));
         let mut counts = [0; 2];
-        let report = World::explored_states(Explorer::new(&world), &mut |state| {
-            for (count, condition) in counts.iter_mut().zip(&conditions) {
-                *count += usize::from(world.meets(state, condition));
-            }
-        });
+        let report = world
+            .search()
+            .only([])
+            .visitor(|state| {
+                for (count, condition) in counts.iter_mut().zip(&conditions) {
+                    *count += usize::from(world.meets(state, condition));
+                }
+            })
+            .run()
+            .expect("a report");
         (report.states, counts)
     };
     let mut all = ask(any);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use slotproof_model::check::explore::{Explorable, Explorer, Report, Verdict};
+use slotproof_model::check::explore::{Explorable, Report, Verdict};
 use slotproof_model::check::scenario::Scenario;
 use slotproof_model::check::world::World;
 use stateright::Model;
@@ -27,9 +27,14 @@ fn mistake(text: &str) -> String {
 /// Returns the words of each step that some run of a world has.
 fn all_steps(world: &World) -> BTreeSet<String> {
     let mut all = BTreeSet::new();
-    World::explored_states(Explorer::new(world), &mut |state| {
-        world.for_each_step(state, &mut |step, _| all.extend([world.tell_step(state, &step)]));
-    });
+    world
+        .search()
+        .only([])
+        .visitor(|state| {
+            world.for_each_step(state, &mut |step, _| all.extend([world.tell_step(state, &step)]));
+        })
+        .run()
+        .expect("a report");
     all
 }
 

@@ -15,7 +15,7 @@ use serde::Serialize;
 use slotproof::input::read_text;
 use slotproof::report::check::Run;
 use slotproof::report::check::limits::Limits;
-use slotproof_model::check::explore::{Division, Mesh, Spread, Work};
+use slotproof_model::check::explore::{Division, Mesh, Work, build_digest};
 use slotproof_model::check::scenario::{Scenario, ScenarioError};
 use slotproof_model::check::world::World;
 
@@ -144,7 +144,7 @@ impl Processes {
         let is_interrupted = || limits.interrupted.as_ref().is_some_and(|it| it.load(Ordering::Relaxed));
         let give_up =
             &mut || if is_interrupted() { Err(io::Error::other("interrupted")) } else { children.all_run() };
-        let sockets = hosts.connect(&listener, Spread::build()?, give_up)?;
+        let sockets = hosts.connect(&listener, build_digest()?, give_up)?;
         let names: Vec<String> = (0..sockets.len()).map(|process| hosts.name(process)).collect();
         Ok(Box::new(Team { mesh: Dataflow::new(sockets, &names, hosts.process)?, children }))
     }

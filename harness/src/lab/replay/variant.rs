@@ -8,7 +8,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 use slotproof_model::Rules;
-use slotproof_model::check::explore::{Explorable, Explorer, Outcome, Path};
+use slotproof_model::check::explore::{Explorable, Outcome, Path};
 use slotproof_model::check::retrace::{Told, ToldStep};
 use slotproof_model::check::scenario::{Scenario, ScenarioError};
 use slotproof_model::check::world::World;
@@ -99,11 +99,12 @@ pub(super) fn under_rules(
     let world = World::new(scenario)?;
     let names = || told.properties.iter().map(|(name, _)| name).chain(&told.question);
     let properties = world.all_properties().into_iter().filter(|p| names().any(|name| name == p.name()));
-    let search = Explorer::new(&world)
-        .properties(properties.map(|p| p.harmless(false)))
+    let search = world
+        .search()
+        .only(properties.map(|p| p.harmless(false)))
         .stop_at_violation()
         .max_states(MOST_STATES);
-    let report = World::explored(search, 1);
+    let report = search.run().expect("a search in memory");
     let is_complete = report.complete();
     let violated = report.findings.into_iter().find_map(|finding| match finding.outcome {
         Outcome::Violated(found) => Some((finding.name, found)),

@@ -7,7 +7,6 @@ use std::path::Path;
 use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
-use slotproof_model::check::explore::Explorer;
 use slotproof_model::check::limits::MAX_COUNTEREXAMPLE_BYTES;
 use slotproof_model::check::meanings::{property_as_subject, property_in_words};
 use slotproof_model::check::questions::Asks;
@@ -109,10 +108,8 @@ pub(super) fn fingerprint(scenario: &Scenario) -> u64 {
 }
 
 fn explore(world: &World, max_states: usize) -> Found {
-    let properties = world.all_properties();
-    let names: Vec<String> = properties.iter().map(|property| property.name().into()).collect();
-    let search = Explorer::new(world).properties(properties).max_states(max_states);
-    let report = World::explored(search.properties(world.properties_with_elections_left()), 1);
+    let names: Vec<String> = world.all_properties().iter().map(|property| property.name().into()).collect();
+    let report = world.search().max_states(max_states).run().expect("a search in memory");
     let story = |title: String| {
         let story = world.story(&title, world.telling_counterexample(&report, &title)?);
         let (steps, question) = (story.events.len(), world.questions().iter().find(|it| it.name == title));

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use slotproof_model::check::explore::{Progress, Report};
-use slotproof_model::check::hunt::Hunt;
 use slotproof_model::check::questions::Asks;
 use slotproof_model::check::scenario::{Expect, ScenarioError};
+use slotproof_model::check::search::Hunt;
 use slotproof_model::check::world::{Findings, World};
 
 use super::limits::{Limit, Limits};

@@ -2,13 +2,12 @@
 
 use std::cell::RefCell;
 use std::fmt;
-use std::io;
 use std::time::Duration;
 
 use serde::Serialize;
-use slotproof_model::check::explore::{Division, Explorer, Mesh, Report, Resources, Searched, Storage};
+use slotproof_model::check::explore::{Division, Mesh, Reduction, Report};
 use slotproof_model::check::scenario::{Evidence, Scenario, ScenarioError};
-use slotproof_model::check::world::{Findings, Judged, ReadResult, Reduction, Standing, World};
+use slotproof_model::check::world::{Findings, Judged, ReadResult, Standing, World};
 
 use super::hunter::Hunter;
 use super::limits::{Limit, Limits};
@@ -32,7 +31,7 @@ pub struct Method<'a> {
     pub is_compared: bool,
     /// Whether the search judges [`World::read_properties`] too.
     pub judges_reads: bool,
-    /// Whether a large search takes turns with a [hunt](slotproof_model::check::hunt). It has no effect with
+    /// Whether a large search takes turns with a [hunt](slotproof_model::check::search::Hunt). It has no effect with
     /// a mesh, the reduction or a comparison.
     pub hunts: bool,
     /// Whether a large search begins again with the reductions that keep its verdicts, or as sets. It needs
@@ -83,20 +82,6 @@ impl Method<'_> {
     pub fn threads(threads: usize) -> Self {
         Self { threads, ..Self::default() }
     }
-
-    pub(super) fn search(
-        &mut self,
-        explorer: Explorer<'_, World>,
-        storage: Storage,
-    ) -> io::Result<(Searched<World>, Option<Reduction>)> {
-        let mut resources = Resources::default();
-        (resources.threads, resources.storage, resources.mesh) = (self.threads, storage, self.mesh.take());
-        if self.is_reduced {
-            World::searched_reduced(explorer, resources).map(|(searched, how)| (searched, Some(how)))
-        } else {
-            Ok((World::searched(explorer, resources)?, None))
-        }
-    }
 }
 
 impl Run {
@@ -126,21 +111,24 @@ impl Run {
         let hunts = method.hunts && method.mesh.is_none() && !method.is_reduced && !method.is_compared;
         let hunter = hunts.then(|| Hunter::new(&world, without, limits)).transpose()?.map(RefCell::new);
         method.adapts &= without.is_empty();
+        let is_divided = method.mesh.is_some();
         let (stage, adapted) =
             Stages { method, storage, limits, watch: &watch, hunter: hunter.as_ref() }.run(world)?;
-        let Stage { world, report, mut findings, shortage, division, reduction } = stage;
+        let Stage { world, report, mut findings } = stage;
+        let division = is_divided.then(|| report.division.clone());
         let took = watch.took();
         let stopped_by = (!report.finished()).then(|| {
             let is_violated = limits.first_violation && !report.bounds.contains("states");
             let elsewhere = division.as_ref().and_then(|it| it.stopped_by).map(|_| Limit::Interrupted);
-            let reached = shortage.as_ref().map(|_| Limit::Memory).or(watch.reached()).or(elsewhere);
+            let reached = report.shortage.as_ref().map(|_| Limit::Memory).or(watch.reached()).or(elsewhere);
             reached.unwrap_or(if is_violated { Limit::FirstViolation } else { Limit::States })
         });
         let hunted = hunter.map(|it| it.into_inner().add_to(&mut findings)).unwrap_or_default();
         if !without.is_empty() && report.complete() {
             findings.untried.push(format!("--without leaves nothing out: no step has the text {without:?}"));
         }
-        findings.beyond_bounds.splice(..0, shortage.map(|why| format!("the other states, because {why}")));
+        let shortage = report.shortage.iter().map(|why| format!("the other states, because {why}"));
+        findings.beyond_bounds.splice(..0, shortage);
         let status = Status::of(&findings, &report, stopped_by);
         let checked = checked(&world, &report, &findings, (status, stopped_by), took);
         Ok(Self {
@@ -150,7 +138,7 @@ impl Run {
             stopped_by,
             checked,
             division,
-            reduction,
+            reduction: report.reduction,
             hunted,
             adapted,
         })

@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use serde::Serialize;
-use slotproof_model::check::explore::{Division, Explorer, Progress, Report, Shortage, Storage};
+use slotproof_model::check::explore::{Progress, Report, Storage};
 use slotproof_model::check::scenario::{Scenario, ScenarioError};
-use slotproof_model::check::world::{Findings, Reduction, Unfinished, World};
+use slotproof_model::check::search::{Search, SearchError, Strategy, Unfinished};
+use slotproof_model::check::world::{Findings, World};
 
 use super::hunter::Hunter;
 use super::limits::{Limit, Limits};
@@ -69,12 +70,13 @@ pub(super) struct Stage {
     pub(super) world: Box<World>,
     pub(super) report: Report<World>,
     pub(super) findings: Findings,
-    pub(super) shortage: Option<Shortage>,
-    pub(super) division: Option<Division>,
-    pub(super) reduction: Option<Reduction>,
 }
 
 impl Stage {
+    fn new(world: Box<World>, report: Report<World>) -> Self {
+        Self { findings: world.findings(&report), world, report }
+    }
+
     /// Returns an earlier search of the same world if a limit has ended this one before it came as far.
     fn or_earlier(self, earlier: Self) -> Self {
         if self.report.states < earlier.report.states { earlier } else { self }
@@ -145,15 +147,14 @@ impl<'a, F: FnMut(News<'_>)> Stages<'a, '_, '_, F> {
     }
 
     /// Returns a search that judges what the method asks for, and reports its violations.
-    fn explorer<'w>(&self, world: &'w World) -> Explorer<'w, World>
+    fn search<'w>(&self, world: &'w World) -> Search<'w>
     where
         'a: 'w,
     {
         let (properties, watch, hunter) = (world.all_properties(), self.watch, self.hunter);
         let asked: BTreeSet<String> = properties.iter().map(|property| property.name().into()).collect();
-        Explorer::new(world)
-            .properties(properties)
-            .properties(world.properties_with_elections_left())
+        world
+            .search()
             .properties(if self.method.is_compared { world.unlisted_properties() } else { Vec::new() })
             .properties(if self.method.judges_reads { world.read_properties() } else { Vec::new() })
             .on_violation(move |property, steps| {
@@ -167,25 +168,27 @@ impl<'a, F: FnMut(News<'_>)> Stages<'a, '_, '_, F> {
     /// Explores the states one by one. Returns also whether it has stopped because it had `most` of them.
     fn explore(&mut self, world: Box<World>, most: usize) -> Result<(Stage, bool), ScenarioError> {
         let (watch, hunter, is_large) = (self.watch, self.hunter, Cell::new(false));
-        let mut explorer = self.explorer(&world).on_progress(|at| {
+        let mut search = self.search(&world).on_progress(|at| {
             watch.progress(at)?;
             hunter.map_or(ControlFlow::Continue(()), |it| it.borrow_mut().take_turn(at, watch))?;
             is_large.set(at.states >= most && at.frontier > 0);
             if is_large.get() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         });
         if let Some(states) = self.limits.states {
-            explorer = explorer.max_states(states);
+            search = search.max_states(states);
         }
         if self.limits.first_violation {
-            explorer = explorer.stop_at_violation();
+            search = search.stop_at_violation();
         }
-        let is_divided = self.method.mesh.is_some();
-        let (searched, reduction) =
-            self.method.search(explorer, self.storage.clone()).map_err(|e| ScenarioError(e.to_string()))?;
-        let (report, shortage, division) =
-            (searched.report, searched.shortage, is_divided.then_some(searched.division));
-        let findings = world.findings(&report);
-        Ok((Stage { world, report, findings, shortage, division, reduction }, is_large.get()))
+        if self.method.is_reduced {
+            search = search.strategy(Strategy::PartialOrder);
+        }
+        if let Some(mesh) = self.method.mesh.take() {
+            search = search.mesh(mesh);
+        }
+        let report = search.threads(self.method.threads).storage(self.storage.clone()).run();
+        let report = report.map_err(|e| ScenarioError(e.to_string()))?;
+        Ok((Stage::new(world, report), is_large.get()))
     }
 
     /// Explores the states as sets, or says why that has not come to its end.
@@ -197,7 +200,7 @@ impl<'a, F: FnMut(News<'_>)> Stages<'a, '_, '_, F> {
         let (most, is_full) = (memory("VmRSS:").saturating_add(free), Cell::new(false));
         let is_in_vain = |at: &Progress| at.generated > MAX_LAG + at.states as u64 / STATES_PER_WORK;
         // The runs are still to be shortened, so their lengths would mislead.
-        let explorer = self.explorer(&world).on_violation(|_, _| ()).on_progress(|at| {
+        let search = self.search(&world).on_violation(|_, _| ()).on_progress(|at| {
             watch.progress(at)?;
             // The explorer finds the counterexamples again, and that is no progress of the sets.
             if at.depth > 0 {
@@ -208,13 +211,13 @@ impl<'a, F: FnMut(News<'_>)> Stages<'a, '_, '_, F> {
             is_full.set(memory("VmRSS:") > most);
             if is_full.get() || is_in_vain(at) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         });
-        Ok(match World::explored_as_sets(explorer, free.try_into().unwrap_or(usize::MAX)) {
-            Ok(report) => {
-                let findings = world.findings(&report);
-                Ok(Stage { world, report, findings, shortage: None, division: None, reduction: None })
+        let max_bytes = free.try_into().unwrap_or(usize::MAX);
+        Ok(match search.strategy(Strategy::Sets { max_bytes }).run() {
+            Ok(report) => Ok(Stage::new(world, report)),
+            Err(SearchError::Sets(Unfinished::Stopped)) if !is_full.get() => {
+                Err("its states have too little in common".into())
             }
-            Err(Unfinished::Stopped) if !is_full.get() => Err("its states have too little in common".into()),
-            Err(Unfinished::Stopped | Unfinished::TooLarge) => {
+            Err(SearchError::Sets(Unfinished::Stopped | Unfinished::TooLarge)) => {
                 Err(format!("it needs more than {} MB; see --max-memory", free >> 20))
             }
             Err(why) => Err(why.to_string()),

@@ -49,22 +49,7 @@ impl Batch {
 
 /// Expands tasks with one thread for each of the memories, and returns the result of each task. The
 /// calling thread first runs the function that is the last argument.
-pub(super) type Expand<M> =
-    fn(Context<'_, M>, &[Task], &mut [<M as Explorable>::Memory], &mut dyn FnMut()) -> Vec<Expanded>;
-
-/// The form of [`Expand`] for one thread, which needs no model that threads can share.
-pub(super) fn expand_here<M: Explorable>(
-    context: Context<'_, M>,
-    tasks: &[Task],
-    memories: &mut [M::Memory],
-    first: &mut dyn FnMut(),
-) -> Vec<Expanded> {
-    first();
-    tasks.iter().map(|task| context.expand(task, &mut memories[0])).collect()
-}
-
-/// The form of [`Expand`] for several threads.
-pub(super) fn expand_in_threads<M: Explorable + Sync>(
+pub(super) fn expand<M: Explorable>(
     context: Context<'_, M>,
     tasks: &[Task],
     memories: &mut [M::Memory],
@@ -72,7 +57,8 @@ pub(super) fn expand_in_threads<M: Explorable + Sync>(
 ) -> Vec<Expanded> {
     let threads = memories.len().min(tasks.len()).max(1);
     if threads == 1 {
-        return expand_here(context, tasks, memories, first);
+        first();
+        return tasks.iter().map(|task| context.expand(task, &mut memories[0])).collect();
     }
     let start = |thread: usize| tasks.len() * thread / threads;
     let queues: Vec<_> = (0..threads).map(|thread| Mutex::new(start(thread)..start(thread + 1))).collect();

@@ -12,7 +12,7 @@ use super::{Explorable, Mix, Pair, Parts};
 
 /// A model whose states can go to another process or into a checkpoint, although their parts contain
 /// numbers that only this process knows. [`super::Explorer::run_together`] needs it.
-pub trait Travels: Explorable + Sync {
+pub trait Travels: Explorable {
     /// What was written for one reader so far.
     type Written: Default;
     /// What was read from one writer so far.

@@ -11,9 +11,7 @@ use super::explorer::OnProgress;
 use super::journal::{Identity, Start};
 use super::report::{Bottoms, Counterexample, Finding, Outcome, Path, PathStep, Report};
 use super::search::{STATES, STOPPED};
-use super::{
-    BOUNDARY, Explorable, Explorer, Pair, Parts, Property, Resources, Searched, Successor, Taken, Travels,
-};
+use super::{BOUNDARY, Explorable, Explorer, Pair, Parts, Property, Resources, Successor, Taken, Travels};
 
 /// After a limit has ended a search, its counterexamples are looked for among this number of states.
 const STATES_AFTER_LIMIT: usize = 1 << 20;
@@ -187,7 +185,7 @@ impl Runs<'_> {
         search: Explorer<'_, N>,
         name: Option<String>,
         saves: bool,
-    ) -> io::Result<Searched<N>> {
+    ) -> io::Result<Report<N>> {
         let (mut identity, before) = (self.identity.clone(), self.resources.storage.clone());
         identity.options.splice(..0, name);
         self.saved += usize::from(saves);
@@ -201,9 +199,9 @@ impl Runs<'_> {
         }
         let resume = if is_first { Start::Resume } else { Start::Either };
         let start = if storage.resume { resume } else { Start::Begin };
-        let searched = search.run_from(start, &mut self.resources, Ok(identity));
+        let report = search.run_from(start, &mut self.resources, Ok(identity));
         self.resources.storage = before;
-        searched
+        report
     }
 }
 
@@ -230,42 +228,41 @@ impl<'a, 'r, M: Travels + 'static> Repeated<'a, 'r, M> {
     }
 
     /// Explores the model as it is.
-    pub(in crate::check) fn undiverted(mut self) -> io::Result<Searched<M>> {
+    pub(in crate::check) fn undiverted(mut self) -> io::Result<Report<M>> {
         self.runs.run(self.explorer.properties(self.properties.iter().map(Property::shared)), None, true)
     }
 
     /// Explores the model under a diversion. The counterexamples may be no runs of the model, so they are not
     /// announced. No depth of an unfinished search is complete.
-    pub(in crate::check) fn diverted(&mut self, diversion: &impl Diversion<M>) -> io::Result<Searched<M>> {
+    pub(in crate::check) fn diverted(&mut self, diversion: &impl Diversion<M>) -> io::Result<Report<M>> {
         let model = Diverted { model: self.explorer.model, diversion };
         let mut search = Explorer::new(&model)
+            .threads(self.explorer.threads)
             .properties(self.properties.iter().map(Property::shared))
             .max_states(self.explorer.max_states)
             .on_progress(&mut self.explorer.on_progress);
         search.stop_at_violation = self.explorer.stop_at_violation;
-        let Searched { report, shortage, division } =
-            self.runs.run(search.larger_bottoms(0), Some(diversion.name()), true)?;
-        Ok(Searched { report: of_model(report), shortage, division })
+        self.runs.run(search.larger_bottoms(0), Some(diversion.name()), true).map(of_model)
     }
 
     /// Replaces the counterexamples of a report by the shortest ones in a part of the model, and announces
     /// these. The diversion may only cut steps off. Returns `None` if that part lacks one of them.
     pub(in crate::check) fn confirmed(
         &mut self,
-        mut searched: Searched<M>,
+        mut report: Report<M>,
         part: &impl Diversion<M>,
-    ) -> io::Result<Option<Searched<M>>> {
-        let report = &mut searched.report;
+    ) -> io::Result<Option<Report<M>>> {
         let is_violated = |finding: &Finding<M>| matches!(finding.outcome, Outcome::Violated(_));
         let wanted: Vec<usize> =
             (0..report.findings.len()).filter(|&n| is_violated(&report.findings[n])).collect();
         if wanted.is_empty() {
-            return Ok(Some(searched));
+            return Ok(Some(report));
         }
         let (model, missing) =
             (Diverted { model: self.explorer.model, diversion: part }, Cell::new(wanted.len()));
         let has_limits_left = report.finished();
         let search = Explorer::new(&model)
+            .threads(self.explorer.threads)
             .properties(wanted.iter().map(|&n| Property::shared(&self.properties[n])))
             .max_states(if has_limits_left { self.explorer.max_states } else { 0 }.max(STATES_AFTER_LIMIT))
             .on_violation(|_, _| missing.set(missing.get() - 1))
@@ -275,17 +272,16 @@ impl<'a, 'r, M: Travels + 'static> Repeated<'a, 'r, M> {
                 _ => ControlFlow::Continue(()),
             });
         // A limit of memory that has ended the search would end this one at once.
-        self.runs.resources.storage.memory.take_if(|_| searched.shortage.is_some());
-        let again = self.runs.run(search.larger_bottoms(0), Some(part.name()), false)?;
-        let found = of_model(again.report);
+        self.runs.resources.storage.memory.take_if(|_| report.shortage.is_some());
+        let found = of_model(self.runs.run(search.larger_bottoms(0), Some(part.name()), false)?);
         if !found.findings.iter().all(is_violated) {
             if found.finished()
-                && (has_limits_left || self.explorer.stop_at_violation && searched.shortage.is_none())
+                && (has_limits_left || self.explorer.stop_at_violation && report.shortage.is_none())
             {
                 return Ok(None);
             }
-            searched.shortage = searched.shortage.or(again.shortage);
-            searched.division.stopped_by = searched.division.stopped_by.or(again.division.stopped_by);
+            report.shortage = report.shortage.or(found.shortage);
+            report.division.stopped_by = report.division.stopped_by.or(found.division.stopped_by);
             report.bounds.extend([STATES, STOPPED].into_iter().filter(|limit| found.bounds.contains(limit)));
             report.complete_depth = 0;
         }
@@ -298,7 +294,7 @@ impl<'a, 'r, M: Travels + 'static> Repeated<'a, 'r, M> {
                 Outcome::Holds | Outcome::NotJudged => Outcome::NotJudged,
             };
         }
-        Ok(Some(searched))
+        Ok(Some(report))
     }
 }
 
@@ -336,5 +332,8 @@ fn of_model<M: Travels, D: Diversion<M>>(report: Report<Diverted<'_, M, D>>) -> 
             larger_left_out,
             unjudged,
         },
+        shortage: report.shortage,
+        division: report.division,
+        reduction: report.reduction,
     }
 }

@@ -1,54 +1,39 @@
-//! The settings of a search, and the ways to start it.
+//! The settings of a search, and its start.
 
-use std::collections::HashSet;
-use std::hash::Hash;
 use std::io;
 use std::ops::ControlFlow;
 
-use super::batch::{Expand, expand_here, expand_in_threads};
 use super::codec::Streams;
 use super::journal::{Identity, Start};
 use super::scratch::reading;
 use super::search::{Search, Stop};
 use super::spread::Peers;
 use super::storage::Budget;
-use super::{Division, Explorable, Mesh, Property, Report, Shortage, Spread, Storage, Travels};
+use super::{Explorable, Mesh, Property, Report, Storage, Travels};
 
 pub(in crate::check) type OnProgress<'a> = Box<dyn FnMut(&Progress) -> ControlFlow<()> + 'a>;
 type OnViolation<'a> = Box<dyn FnMut(&str, usize) + 'a>;
+type Visitor<'a, S> = Box<dyn FnMut(&S) + 'a>;
 
-/// What a search may use. By default this is one thread, and no disk. All fields combine.
+/// What a search may use beside the memory of its process. By default it uses nothing else.
 #[derive(Default)]
-#[non_exhaustive]
-pub struct Resources<'a> {
-    /// The number of threads that expand states in this process. 0 counts as 1.
-    pub threads: usize,
-    /// What this process keeps on the disk.
-    pub storage: Storage,
+pub(in crate::check) struct Resources<'a> {
+    pub(in crate::check) storage: Storage,
     /// The connections to the other processes that share the search.
-    pub mesh: Option<&'a mut dyn Mesh>,
+    pub(in crate::check) mesh: Option<&'a mut dyn Mesh>,
 }
 
-/// The result of a search with [`Resources`].
-#[non_exhaustive]
-pub struct Searched<M: Explorable> {
-    /// What was found. Each process gets all of it.
-    pub report: Report<M>,
-    /// What some process has lacked, if this has stopped the search.
-    pub shortage: Option<Shortage>,
-    /// The work of each process.
-    pub division: Division,
-}
-
-/// The settings of a run.
+/// The settings of a run of any model. A world has [`World::search`](crate::check::world::World::search).
 pub struct Explorer<'a, M: Explorable> {
-    pub(super) model: &'a M,
-    pub(super) properties: Vec<Property<M>>,
+    pub(in crate::check) model: &'a M,
+    pub(in crate::check) properties: Vec<Property<M>>,
+    pub(super) threads: usize,
     pub(super) max_states: usize,
     pub(super) larger_bottoms: usize,
     pub(super) stop_at_violation: bool,
-    pub(super) on_progress: OnProgress<'a>,
+    pub(in crate::check) on_progress: OnProgress<'a>,
     pub(super) on_violation: OnViolation<'a>,
+    pub(in crate::check) visitor: Option<Visitor<'a, M::State>>,
 }
 
 /// The progress of a run.
@@ -70,11 +55,13 @@ impl<'a, M: Explorable> Explorer<'a, M> {
         Explorer {
             model,
             properties: Vec::new(),
+            threads: 1,
             max_states: usize::MAX,
             larger_bottoms: 16,
             stop_at_violation: false,
             on_progress: Box::new(|_| ControlFlow::Continue(())),
             on_violation: Box::new(|_, _| ()),
+            visitor: None,
         }
     }
 
@@ -87,6 +74,12 @@ impl<'a, M: Explorable> Explorer<'a, M> {
     /// Adds several properties.
     pub fn properties(mut self, properties: impl IntoIterator<Item = Property<M>>) -> Self {
         self.properties.extend(properties);
+        self
+    }
+
+    /// Sets the number of threads that expand states. 0 counts as 1. The report does not depend on it.
+    pub fn threads(mut self, threads: usize) -> Self {
+        self.threads = threads;
         self
     }
 
@@ -126,46 +119,24 @@ impl<'a, M: Explorable> Explorer<'a, M> {
         self
     }
 
-    /// Explores the model in this thread.
+    /// Sets a callback that gets each stored state once, at the end of the run.
+    pub fn visitor(mut self, callback: impl FnMut(&M::State) + 'a) -> Self {
+        self.visitor = Some(Box::new(callback));
+        self
+    }
+
+    /// Explores the model in the memory of this process.
     ///
     /// # Panics
     /// If the model breaks the contract of [`Explorable`].
     pub fn run(self) -> Report<M> {
-        self.in_memory(1, expand_here).0
-    }
-
-    /// Explores the model with this number of threads (at least one). The report is the same as
-    /// that of [`Explorer::run`].
-    pub fn run_threads(self, threads: usize) -> Report<M>
-    where
-        M: Sync,
-    {
-        self.in_memory(threads, expand_in_threads).0
-    }
-
-    /// Explores the model in this thread, and collects the results of a projection of all states.
-    /// With it, the states that two abstractions reach can be compared.
-    pub fn project<P: Eq + Hash>(
-        self,
-        mut projection: impl FnMut(&M::State) -> P,
-    ) -> (Report<M>, HashSet<P>) {
-        let (report, search) = self.in_memory(1, expand_here);
-        (report, (0..search.store.len() as u32).map(|number| projection(&search.state(number))).collect())
-    }
-
-    /// Without a disk and other processes, only a model that breaks its contract causes an error.
-    fn in_memory(self, threads: usize, expand: Expand<M>) -> (Report<M>, Search<'a, M>) {
-        let mut search = Search::new(self, threads, None);
-        let report = search.explore(expand, &mut |_| Ok(())).and_then(|()| search.report());
-        (report.unwrap_or_else(|e| panic!("{e}")), search)
-    }
-
-    pub(in crate::check) fn model(&self) -> &'a M {
-        self.model
+        let mut search = Search::new(self, None);
+        let report = search.explore(&mut |_| Ok(())).and_then(|()| search.report(None));
+        report.unwrap_or_else(|e| panic!("{e}"))
     }
 }
 
-impl<M: Explorable> Explorer<'_, M> {
+impl<M: Travels> Explorer<'_, M> {
     /// Explores the model together with the other processes. An error in one process is an error
     /// in all of them. Each gets the report, whose counts, results and lengths of paths are those of
     /// [`Explorer::run`].
@@ -174,24 +145,19 @@ impl<M: Explorable> Explorer<'_, M> {
     /// round. Bottom components with several states are not judged in a search that has ended early.
     ///
     /// # Errors
-    /// If a process is lost, has another model or build, or cannot use its checkpoint.
-    pub fn run_together(self, mesh: &mut dyn Mesh, settings: &Spread) -> io::Result<(Report<M>, Division)>
-    where
-        M: Travels,
-    {
+    /// If a process is lost, or has another model or build.
+    pub fn run_together(self, mesh: &mut dyn Mesh) -> io::Result<Report<M>> {
         let identity = self.model.world_digest().map(Identity::of_digest);
-        self.run_with(&mut settings.with(mesh), identity).map(|it| (it.report, it.division))
+        self.run_with(&mut Resources { storage: Storage::default(), mesh: Some(mesh) }, identity)
     }
-}
 
-impl<M: Travels> Explorer<'_, M> {
     /// Explores the model with these resources. An error in place of the identity goes to the other
     /// processes too.
     pub(in crate::check) fn run_with(
         self,
         resources: &mut Resources<'_>,
         identity: io::Result<Identity>,
-    ) -> io::Result<Searched<M>> {
+    ) -> io::Result<Report<M>> {
         let start = if resources.storage.resume { Start::Resume } else { Start::Begin };
         self.run_from(start, resources, identity)
     }
@@ -201,8 +167,8 @@ impl<M: Travels> Explorer<'_, M> {
         start: Start,
         resources: &mut Resources<'_>,
         identity: io::Result<Identity>,
-    ) -> io::Result<Searched<M>> {
-        let Resources { threads, storage, mesh } = resources;
+    ) -> io::Result<Report<M>> {
+        let Resources { storage, mesh } = resources;
         let folder = storage.checkpoint.as_ref().map(|folder| match &mesh {
             Some(mesh) => folder.join(format!("process-{}", mesh.process())),
             None => folder.clone(),
@@ -211,12 +177,12 @@ impl<M: Travels> Explorer<'_, M> {
             let codec = Box::new(Streams::new(self.model, mesh.processes()));
             Peers::new(&mut **mesh, codec)
         });
-        let (mut search, mut budget) = (Search::new(self, *threads, peers), Budget::new(storage));
+        let (mut search, mut budget) = (Search::new(self, peers), Budget::new(storage));
         search.cache_bytes = storage.cache_bytes;
         let result = reading(|| {
             let mut checkpoint = search.start(start, folder.as_deref(), identity?, &mut budget)?;
             let resumed_at = storage.resume.then_some(search.complete_depth + 1);
-            search.explore(expand_in_threads, &mut |search| {
+            search.explore(&mut |search| {
                 checkpoint.as_mut().filter(|it| it.is_due(search)).map_or(Ok(()), |it| it.save(search))?;
                 if search.wish.is_none() {
                     search.wish = search.make_room(&mut budget).err().map(|why| Stop::of(&why));
@@ -224,9 +190,7 @@ impl<M: Travels> Explorer<'_, M> {
                 Ok(())
             })?;
             checkpoint.as_mut().map_or(Ok(()), |it| it.save(&search))?;
-            let report = search.report()?;
-            let shortage = search.stopped.as_ref().and_then(|(_, why)| why.shortage());
-            Ok(Searched { report, shortage, division: search.division(resumed_at)? })
+            search.report(resumed_at)
         });
         let folder = budget.folder.display();
         let result = result

@@ -39,7 +39,7 @@ impl Ends {
 }
 
 impl<M: Explorable> Search<'_, M> {
-    pub(super) fn report(&mut self) -> io::Result<Report<M>> {
+    pub(super) fn report(&mut self, resumed_at: Option<usize>) -> io::Result<Report<M>> {
         let (ends, bounds) = (self.judge_bottoms()?, self.bounds());
         let (mut findings, mut larger) = (Vec::new(), Vec::new());
         for (index, &in_larger) in ends.bad.iter().enumerate() {
@@ -48,6 +48,9 @@ impl<M: Explorable> Search<'_, M> {
         }
         for &(place, size) in ends.larger.iter().take(self.explorer.larger_bottoms) {
             larger.push(LargerBottom { size, path: self.path_to(place)? });
+        }
+        if let Some(mut visit) = self.explorer.visitor.take() {
+            (0..self.store.len() as u32).for_each(|number| visit(&self.state(number)));
         }
         let not_bottom = self.total.found.quiescent_not_bottom;
         Ok(Report {
@@ -66,6 +69,10 @@ impl<M: Explorable> Search<'_, M> {
                 larger,
                 unjudged: ends.unjudged,
             },
+            shortage: self.stopped.as_ref().and_then(|(_, why)| why.shortage()),
+            // This is the last round of the processes, so it comes after all paths.
+            division: self.division(resumed_at)?,
+            reduction: None,
         })
     }
 

@@ -95,14 +95,17 @@ pub use bridge::{Counts, spawn_bfs_counts};
 pub use codec::Travels;
 pub(super) use codec::{read_number, write_number};
 pub(super) use diverted::{Diversion, Repeated};
-pub use explorer::{Explorer, Progress, Resources, Searched};
+pub(super) use explorer::Resources;
+pub use explorer::{Explorer, Progress};
 pub(super) use journal::Identity;
 pub use parts::{Pair, Parts};
 pub use property::Property;
 pub(super) use property::Test;
-pub use report::{Bottoms, Counterexample, Finding, LargerBottom, Outcome, Path, PathStep, Report, Verdict};
-pub use spread::{Division, Mesh, Spread, Work};
-pub use storage::{Shortage, Storage, StorageError};
+pub use report::{
+    Bottoms, Counterexample, Finding, LargerBottom, Outcome, Path, PathStep, Reduction, Report, Verdict,
+};
+pub use spread::{Division, Mesh, Work, build_digest};
+pub use storage::{Shortage, Storage};
 pub(super) use table::{Interner, Mix, Table};
 
 /// A model that [`Explorer`] can explore. It says what a step is worth for fairness, when a state
@@ -111,7 +114,7 @@ pub(super) use table::{Interner, Mix, Table};
 /// **Contract:** `take(s, a).to` is what `next_state(s, a)` returns, so write `next_state` with
 /// `take`. For one state, `actions`, `take`, `for_each_step` and `successors` always return the
 /// same steps in the same order.
-pub trait Explorable: Model<State: Clone + Eq + Debug, Action: Clone + Debug> {
+pub trait Explorable: Model<State: Clone + Eq + Debug, Action: Clone + Debug> + Sync {
     /// Takes one of the steps that `actions` listed for this state.
     fn take(&self, from: &Self::State, action: &Self::Action) -> Taken<Self::State>;
 

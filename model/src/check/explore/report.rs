@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use super::search::is_finished;
-use super::{Explorable, StepKind};
+use super::{Division, Explorable, Shortage, StepKind};
 
-/// The result of [`Explorer::run`](super::Explorer::run).
+/// The result of a search. If several processes share the search, each gets all of it.
 pub struct Report<M: Explorable> {
     /// The number of unique states.
     pub states: usize,
@@ -28,6 +28,22 @@ pub struct Report<M: Explorable> {
     pub quiescent_not_bottom: Option<Path<M>>,
     /// The bottom components of the fair graph.
     pub bottoms: Bottoms<M>,
+    /// What some process has lacked, if this has stopped the search.
+    pub shortage: Option<Shortage>,
+    /// The work of each process.
+    pub division: Division,
+    /// The passes of the partial-order reduction, if it was asked for.
+    pub reduction: Option<Reduction>,
+}
+
+/// How a search with the partial-order reduction went.
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize)]
+#[non_exhaustive]
+pub struct Reduction {
+    /// The number of states of each pass.
+    pub passes: Vec<usize>,
+    /// The reason, if the report is that of a search without the reduction.
+    pub not_applied: Option<&'static str>,
 }
 
 /// The result of one property.
@@ -128,6 +144,23 @@ pub struct PathStep<M: Explorable> {
 }
 
 impl<M: Explorable> Report<M> {
+    /// Returns a report that has only these results, for a search that has no levels.
+    pub(in crate::check) fn of(findings: Vec<Finding<M>>) -> Self {
+        Self {
+            states: 0,
+            generated: 0,
+            depth: 0,
+            complete_depth: 0,
+            bounds: BTreeSet::new(),
+            findings,
+            quiescent_not_bottom: None,
+            bottoms: Bottoms::none(),
+            shortage: None,
+            division: Division::default(),
+            reduction: None,
+        }
+    }
+
     /// Returns whether everything was explored: no capacity was reached.
     pub fn complete(&self) -> bool {
         self.bounds.is_empty()

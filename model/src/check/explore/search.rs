@@ -16,7 +16,7 @@ use std::rc::Rc;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::batch::{Batch, Expand};
+use super::batch::{Batch, expand};
 use super::column::Column;
 use super::expand::{Context, Expanded, store_exactly};
 use super::found::{Found, Place, Tally, keep_nearest};
@@ -92,18 +92,18 @@ pub(super) struct Search<'a, M: Explorable> {
 }
 
 impl<'a, M: Explorable> Search<'a, M> {
-    pub(super) fn new(mut explorer: Explorer<'a, M>, threads: usize, peers: Option<Peers<'a>>) -> Self {
+    pub(super) fn new(mut explorer: Explorer<'a, M>, peers: Option<Peers<'a>>) -> Self {
         let (process, processes) = peers.as_ref().map_or((0, 1), |it| (it.post.process, it.post.processes));
         Search {
             found: Found { failures: vec![None; explorer.properties.len()], ..Found::default() },
             properties: std::mem::take(&mut explorer.properties).into(),
+            memories: (0..explorer.threads.max(1)).map(|_| M::Memory::default()).collect(),
             explorer,
             peers,
             process,
             processes,
             store: Store::new(),
             parts: Rc::default(),
-            memories: (0..threads.max(1)).map(|_| M::Memory::default()).collect(),
             cache_bytes: None,
             parents: Parents::default(),
             origins: Vec::new(),
@@ -122,7 +122,7 @@ impl<'a, M: Explorable> Search<'a, M> {
 
     /// Expands all states, or stops when some process wishes it. `between` is called ahead of each batch,
     /// while no other thread runs.
-    pub(super) fn explore(&mut self, expand: Expand<M>, between: &mut Between<'_, 'a, M>) -> io::Result<()> {
+    pub(super) fn explore(&mut self, between: &mut Between<'_, 'a, M>) -> io::Result<()> {
         let is_resumed = self.parents.bits() > 0;
         if !is_resumed {
             self.add_initial_states();
@@ -144,7 +144,7 @@ impl<'a, M: Explorable> Search<'a, M> {
                 self.level_ends.push(self.store.len() as u32);
                 (self.total.left_in_level, self.level_is_whole) = (self.total.frontier, !self.total.is_full);
             }
-            let (batch, results) = self.expand_next(expand, unmerged.take())?;
+            let (batch, results) = self.expand_next(unmerged.take())?;
             // A process cannot work ahead: it may have to wait at the end of a level, or to drop parts.
             if self.peers.is_some() {
                 self.merge(&batch, results)?;
@@ -158,7 +158,6 @@ impl<'a, M: Explorable> Search<'a, M> {
     /// Expands the next batch, and meanwhile merges the one before it.
     fn expand_next(
         &mut self,
-        expand: Expand<M>,
         mut unmerged: Option<(Batch, Vec<Expanded>)>,
     ) -> io::Result<(Batch, Vec<Expanded>)> {
         let ahead = unmerged.as_ref().map_or(0, |(batch, _)| batch.places.len() as u32);

@@ -68,18 +68,6 @@ impl Stop {
     }
 }
 
-/// Why a search has no result: a checkpoint was refused, or a file could not be written or read.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StorageError(pub(in crate::check) String);
-
-impl fmt::Display for StorageError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for StorageError {}
-
 /// Keeps a search within its memory.
 ///
 /// An allocator may keep freed memory for later, so the memory of the process need not shrink when

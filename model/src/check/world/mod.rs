@@ -15,15 +15,13 @@
 
 mod events;
 mod extension;
-mod hunt;
 mod init;
 mod names;
-mod reduce;
-mod sample;
-mod sets;
-mod shell;
-mod state;
-mod store;
+pub(super) mod reduce;
+pub(super) mod sample;
+pub(super) mod shell;
+pub(super) mod state;
+pub(super) mod store;
 mod story;
 mod verdict;
 
@@ -34,16 +32,17 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use stateright::{Model, Property};
 
-use super::explore::{Explorable, Interner, Mix, Pair, Parts, StepKind, Successor, Taken, Visit};
+use super::explore::{Explorable, Interner, Mix, Pair, Parts, Path, StepKind, Successor, Taken, Visit};
 use super::questions::Question;
 use super::scenario::{
     Account, Client, FaultKind, Incident, MAX_BUDGETS, MAX_NODES, ProcessCommand, Scenario, ScenarioError,
 };
 
+pub(super) use events::calls::FirstNews;
+pub(super) use events::links::{is_reply, link, source, target};
+pub(super) use events::queries::Answer;
+pub(super) use events::sections::Section;
 pub use extension::{ClusterStep, Extension, Reads};
-pub(super) use hunt::Walks;
-pub use reduce::order::{PartialOrder, Reduction};
-pub use sets::Unfinished;
 pub(crate) use shell::node_id;
 use shell::{In, Outcome, Pick, Sent};
 pub use state::WorldState;
@@ -65,22 +64,22 @@ pub use verdict::unasked::ReadResult;
 
 /// A scenario, ready to be explored.
 pub struct World {
-    scenario: Scenario,
-    contents: Contents,
+    pub(super) scenario: Scenario,
+    pub(super) contents: Contents,
     /// The streams and data files, if the scenario asks for them.
     store: store::data::DataStore,
     /// The connections of jobs and the streams of replicas.
     traffics: Interner<store::traffic::Traffic, Mix>,
     pub(super) scripts: Vec<super::environment::scripts::Scripts>,
-    shape: Shape,
+    pub(super) shape: Shape,
     /// The nodes that may be suspected, as bits.
     suspectable: u8,
     /// Whether some node looks for a peer at the address of another.
     recycled: bool,
     /// The ways in which exchangeable nodes may change places.
-    symmetry: Option<reduce::symmetry::Symmetry>,
+    pub(super) symmetry: Option<reduce::symmetry::Symmetry>,
     /// Where each fault budget may be spent.
-    accounts: Vec<Account>,
+    pub(super) accounts: Vec<Account>,
     /// The budgets before any fault.
     full_budgets: [u8; MAX_BUDGETS],
     clients: Vec<Client>,
@@ -89,15 +88,15 @@ pub struct World {
     /// Whether writes are excused that a replica did not have when it replaced its master (S6m).
     excuses: bool,
     questions: Vec<Question>,
-    initial: Vec<WorldState>,
-    tried: verdict::tried::Tried,
+    pub(super) initial: Vec<WorldState>,
+    pub(super) tried: verdict::tried::Tried,
     /// Steps whose description contains one of these texts are not taken.
-    left_out: Vec<String>,
+    pub(super) left_out: Vec<String>,
     /// The rule and the properties of another crate.
     own: extension::Own,
     for_stateright: verdict::for_stateright::ForStateright,
     /// The greatest number of states that a story searches for an end without violation.
-    max_searched: usize,
+    pub(super) max_searched: usize,
     /// The number of this world. [`LAST`] uses it to tell worlds apart.
     identity: u64,
 }
@@ -113,7 +112,7 @@ pub struct Step {
     pub index: u16,
     /// What happens. Steps with an equal `what` may differ in the headers that are left behind, or
     /// in what a crash leaves on a link.
-    what: Move,
+    pub(super) what: Move,
     /// The properties of steps that it may violate, as bits for
     /// [`Property::judges`](super::explore::Property::judges).
     pub wrong: u8,
@@ -296,7 +295,7 @@ pub(crate) enum Move {
 pub const LEFT_OUT: &str = "steps that were left out";
 
 /// What happens in a step, and what the step is worth for liveness.
-type Doing = (Move, StepKind);
+pub(super) type Doing = (Move, StepKind);
 
 /// All steps of a state.
 type Expansion = Arc<Vec<(Step, Taken<WorldState>)>>;
@@ -350,7 +349,29 @@ impl World {
         state.nodes[node].life == Life::Up
     }
 
-    fn expand(&self, s: &WorldState) -> Expansion {
+    pub(super) fn is_extended(&self) -> bool {
+        !self.own.is_empty()
+    }
+
+    pub(super) fn has_own_rule(&self) -> bool {
+        self.own.has_rule()
+    }
+
+    /// Whether a property of another crate judges each step.
+    pub(super) fn judges_each_step(&self) -> bool {
+        self.own.judges_steps()
+    }
+
+    pub(super) fn step_that_decides(
+        &self,
+        name: &str,
+        path: &Path<Self>,
+        may_recover: &dyn Fn(&WorldState) -> bool,
+    ) -> Option<usize> {
+        self.deciding_step(name, path, may_recover)
+    }
+
+    pub(super) fn expand(&self, s: &WorldState) -> Expansion {
         let known = LAST.with_borrow(|last| match last {
             Some((world, state, all)) if *world == self.identity && state == s => Some(Arc::clone(all)),
             _ => None,
@@ -498,7 +519,7 @@ impl World {
         for peer in (0..self.shape.nodes).filter(|p| outcome.closed >> p & 1 == 1) {
             next.set_ping_lost(node, peer, false);
             for link in self.connection(node, peer).into_iter().chain(self.connection(peer, node)) {
-                if events::links::target(link) == node {
+                if target(link) == node {
                     next.remove(Removal::Behind(link, 0));
                 }
             }

@@ -225,7 +225,7 @@ where
     let alone = Explorer::new(&model).properties(properties()).run();
     let shown = alone.display(&model).to_string();
     for threads in [2, 3] {
-        let shared = Explorer::new(&model).properties(properties()).run_threads(threads);
+        let shared = Explorer::new(&model).properties(properties()).threads(threads).run();
         assert_eq!(shared.display(&model).to_string(), shown, "with {threads} threads");
     }
     let one = spawn_bfs_counts(Arc::new(model), 1);
@@ -311,10 +311,11 @@ fn progress_is_reported_until_the_end() {
 }
 
 #[test]
-fn projections_are_collected_from_every_state() {
-    let (report, rows) = Explorer::new(&Grid(20)).project(|at| at.1);
-    assert_eq!(report.states, 400);
-    assert_eq!(rows, HashSet::from_iter(0..20));
+fn a_visitor_gets_every_state() {
+    let mut rows = Vec::new();
+    let report = Explorer::new(&Grid(20)).visitor(|at| rows.push(at.1)).run();
+    assert_eq!((report.states, rows.len()), (400, 400));
+    assert_eq!(HashSet::<_>::from_iter(rows), HashSet::from_iter(0..20));
 }
 
 /// An encoding that loses something is noticed, even if each new state looks like a known one.

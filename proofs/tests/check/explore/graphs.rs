@@ -214,7 +214,8 @@ fn violations_are_told_when_they_are_met() {
             .property(Property::each_step("not 5 to 605", |_, from, _, _| *from != 5))
             .property(Property::eventually_always("at 1000", |_, node| *node == 1_000))
             .on_violation(|name, steps| told.push((name.to_string(), steps)))
-            .run_threads(threads);
+            .threads(threads)
+            .run();
         for (name, steps) in &told {
             assert_eq!(report.counterexample(name).map(|c| c.path.steps.len()), Some(*steps));
         }
@@ -233,7 +234,8 @@ fn what_is_claimed_of_the_end_is_not_judged_before() {
             .property(Property::always("not 300", |_, node| *node != 300))
             .max_states(states)
             .stop_at_violation()
-            .run_threads(threads)
+            .threads(threads)
+            .run()
     };
     for threads in [1, 2] {
         let report = run(usize::MAX, threads);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use quickcheck::{Arbitrary, Gen};
 use slotproof_model::check::explore::{
-    Counterexample, Explorer, Path, Property, Report, Spread, StepKind, spawn_bfs_counts,
+    Counterexample, Explorer, Path, Property, Report, StepKind, spawn_bfs_counts,
 };
 
 use super::together::together;
@@ -267,8 +267,8 @@ fn random_graphs_agree_with_a_naive_reference() {
 fn random_graphs_agree_when_several_processes_share_them() {
     fn agrees(case: Case) -> bool {
         let processes = case.bad_edge.0 as usize % 3 + 1;
-        for report in together(processes, |mesh| explorer(&case).run_together(mesh, &Spread::default())) {
-            check_report(&case, &report.expect("a report").0);
+        for report in together(processes, |mesh| explorer(&case).run_together(mesh)) {
+            check_report(&case, &report.expect("a report"));
         }
         true
     }

@@ -4,10 +4,9 @@ use std::io;
 use std::ops::ControlFlow;
 use std::sync::mpsc::{Receiver, Sender, channel};
 
-use slotproof_model::check::explore::{
-    Explorer, Mesh, Pair, Parts, Property, Resources, Spread, Storage, Travels,
-};
+use slotproof_model::check::explore::{Explorer, Mesh, Pair, Parts, Property, Storage, Travels};
 use slotproof_model::check::scenario::Scenario;
+use slotproof_model::check::search::Strategy;
 use slotproof_model::check::world::World;
 
 use super::{Drawn, drawn, fair};
@@ -101,13 +100,13 @@ fn cycles_that_are_no_bottoms_do_not_go_to_one_process() {
     let graph = Drawn { starts: vec![3_000], ..drawn(edges) };
     let results = together(3, |mesh| {
         let property = Property::eventually_always("end", |_, node| *node != 3_009);
-        Explorer::new(&graph).property(property).run_together(mesh, &Spread::default())
+        Explorer::new(&graph).property(property).run_together(mesh)
     });
     for result in results {
-        let (report, division) = result.expect("a report");
+        let report = result.expect("a report");
         let found = report.counterexample("end").expect("violated");
         assert_eq!((found.path.steps.len(), found.lasso.as_ref().map(|it| it.steps.len())), (4, Some(3)));
-        assert_eq!((report.states, report.bottoms.larger.len(), division.remainder), (3_011, 1, 3));
+        assert_eq!((report.states, report.bottoms.larger.len(), report.division.remainder), (3_011, 1, 3));
     }
 }
 
@@ -117,7 +116,7 @@ fn a_process_that_is_lost_in_any_round_leaves_no_report() {
     let run = |rounds| {
         together(3, |mesh| {
             mesh.rounds_left = if mesh.process == 1 { rounds } else { u64::MAX };
-            Explorer::new(&graph).run_together(mesh, &Spread::default()).map(|(_, division)| division.rounds)
+            Explorer::new(&graph).run_together(mesh).map(|report| report.division.rounds)
         })
     };
     for rounds in 0..run(u64::MAX).remove(0).expect("a report") {
@@ -127,18 +126,25 @@ fn a_process_that_is_lost_in_any_round_leaves_no_report() {
 
 /// Searches a world until its progress was reported this number of times. Returns all results that do not
 /// depend on the resources, if the search has come to its end.
-fn results(name: &str, is_reduced: bool, resources: Resources<'_>, mut reports: usize) -> Option<String> {
+fn results(
+    name: &str,
+    is_reduced: bool,
+    shared: Option<(&Storage, &mut Channels)>,
+    mut reports: usize,
+) -> Option<String> {
     let world = World::new(Scenario::built_in(name).expect("it ships")).expect("a world");
-    let search = Explorer::new(&world).properties(world.all_properties()).on_progress(|_| {
+    let mut search = world.search().on_progress(|_| {
         reports = reports.saturating_sub(1);
         if reports == 0 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     });
-    let searched = match is_reduced {
-        true => World::searched_reduced(search, resources).map(|(searched, how)| (searched, how.passes)),
-        false => World::searched(search, resources).map(|searched| (searched, Vec::new())),
-    };
-    let (report, passes) =
-        searched.map(|(it, passes)| (it.report, passes)).unwrap_or_else(|e| panic!("{name}: {e}"));
+    if is_reduced {
+        search = search.strategy(Strategy::PartialOrder);
+    }
+    if let Some((storage, mesh)) = shared {
+        search = search.storage(storage.clone()).mesh(mesh);
+    }
+    let report = search.run().unwrap_or_else(|e| panic!("{name}: {e}"));
+    let passes = report.reduction.as_ref().map(|it| &it.passes);
     // A reduced search does not promise the shortest counterexample.
     let steps = |name| report.counterexample(name).map(|it| (!is_reduced).then_some(it.path.steps.len()));
     let found = Vec::from_iter(report.findings.iter().map(|it| steps(&it.name)));
@@ -163,19 +169,15 @@ fn processes_checkpoints_the_disk_and_the_reduction_combine() {
         ("atomic-valkey-and-back", true),
     ];
     for (name, is_reduced) in worlds {
-        let whole = results(name, is_reduced, Resources::default(), usize::MAX).expect("no limit");
+        let whole = results(name, is_reduced, None, usize::MAX).expect("no limit");
         for processes in [1, 3] {
             let (folder, mut storage) = (tempfile::tempdir().expect("a folder"), Storage::default());
             storage.checkpoint = Some(folder.path().into());
             (storage.cache_bytes, storage.states_in_memory) = (Some(0), Some(100));
             let found = (0..8).find_map(|run| {
                 storage.resume = run > 0;
-                let all = together(processes, |mesh| {
-                    let mut resources = Resources::default();
-                    resources.storage = storage.clone();
-                    resources.mesh = Some(mesh);
-                    results(name, is_reduced, resources, 5 << run)
-                });
+                let all =
+                    together(processes, |mesh| results(name, is_reduced, Some((&storage, mesh)), 5 << run));
                 all.into_iter().collect::<Option<Vec<_>>>()
             });
             assert_eq!((found, storage.resume), (Some(vec![whole.clone(); processes]), true), "{name}");

@@ -1,7 +1,6 @@
 //! Tests the settled start.
 
 use slotproof_model::Rules;
-use slotproof_model::check::explore::Explorer;
 use slotproof_model::check::scenario::Scenario;
 use slotproof_model::check::world::World;
 use stateright::Model;
@@ -40,9 +39,14 @@ fn the_settled_start_is_a_state_of_the_world_without_the_key() {
         let (plain, settled) = (world(scenario.clone()), world(scenario.clone().with_settled_start()));
         let start = settled.node_states(&settled.init_states()[0]);
         let mut is_reached = false;
-        let report = World::explored_states(Explorer::new(&plain), &mut |s| {
-            is_reached |= plain.node_states(s) == start;
-        });
+        let report = plain
+            .search()
+            .only([])
+            .visitor(|s| {
+                is_reached |= plain.node_states(s) == start;
+            })
+            .run()
+            .expect("a report");
         assert!(is_reached, "{rules}");
         assert_eq!(scenario.can_settle(), Ok(report.states > 1), "{rules}");
     }

@@ -1,6 +1,5 @@
 //! Tests that a world starts as its file says, and that impossible starts are refused.
 
-use slotproof_model::check::explore::Explorer;
 use slotproof_model::check::scenario::Scenario;
 use slotproof_model::check::world::World;
 use slotproof_model::{Epoch, Flags, ManualFailover, Slot, Timer};
@@ -60,7 +59,7 @@ fn shard(head: &str, a: &str, others: &str, r: &str) -> World {
 /// Returns the number of steps to the nearest state that the only question asks for.
 fn nearest(world: &World) -> Option<usize> {
     let properties = world.all_properties().into_iter().map(|property| property.harmless(false));
-    let report = World::explored(Explorer::new(world).properties(properties).stop_at_violation(), 1);
+    let report = world.search().only(properties).stop_at_violation().run().expect("a report");
     let found = report.counterexample("it").map(|c| c.path.steps.len());
     assert!(found.is_some() || report.complete(), "{:?}", report.bounds);
     found

@@ -15,12 +15,11 @@ mod post;
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::io;
-use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
+use super::Explorable;
 use super::search::{Search, Stop};
-use super::{Explorable, Resources, Storage};
 pub(super) use exchange::Origin;
 pub(super) use peers::{CHUNK, Peers};
 
@@ -40,38 +39,18 @@ pub trait Mesh {
     fn exchange(&mut self, parcels: Vec<Vec<u8>>) -> io::Result<Vec<Vec<u8>>>;
 }
 
-/// The settings of one process of a shared search.
-#[derive(Clone, Debug, Default)]
-#[non_exhaustive]
-pub struct Spread {
-    /// The number of threads that expand states in this process. 0 counts as 1.
-    pub threads: usize,
-    /// The directory in which each level is saved. Processes may share it.
-    pub checkpoint: Option<PathBuf>,
-    /// Whether the search goes on from the last level that all processes have saved.
-    pub resume: bool,
-}
-
-impl Spread {
-    pub(in crate::check) fn with<'a>(&self, mesh: &'a mut dyn Mesh) -> Resources<'a> {
-        let storage =
-            Storage { checkpoint: self.checkpoint.clone(), resume: self.resume, ..Storage::default() };
-        Resources { threads: self.threads, storage, mesh: Some(mesh) }
-    }
-
-    /// Returns a digest of the program that runs. All processes and their checkpoints must have the
-    /// same one.
-    ///
-    /// # Errors
-    /// If the program cannot be read.
-    pub fn build() -> io::Result<u64> {
-        let build = super::journal::build()?;
-        Ok(BuildHasherDefault::<DefaultHasher>::new().hash_one(build))
-    }
+/// Returns a digest of the program that runs. All processes and their checkpoints must have the
+/// same one.
+///
+/// # Errors
+/// If the program cannot be read.
+pub fn build_digest() -> io::Result<u64> {
+    let build = super::journal::build()?;
+    Ok(BuildHasherDefault::<DefaultHasher>::new().hash_one(build))
 }
 
 /// How a search was divided.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Default, Serialize)]
 #[non_exhaustive]
 pub struct Division {
     /// The work of each process.

@@ -1,3 +1,3 @@
 //! Leaves runs out. A search that uses this is a sample: it finds faults, and shows no absence.
 
-pub(super) mod schedule;
+pub(in crate::check) mod schedule;

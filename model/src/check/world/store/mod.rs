@@ -3,15 +3,13 @@
 
 pub(super) mod contents;
 pub(super) mod data;
-pub(super) mod direct;
-pub(super) mod edit;
+pub(in crate::check) mod direct;
+pub(in crate::check) mod edit;
 pub(super) mod few;
-pub(super) mod memo;
-pub(super) mod messages;
+pub(in crate::check) mod memo;
+pub(in crate::check) mod messages;
 pub(super) mod nodes_conf;
-pub(super) mod reads;
-mod search;
-pub(super) mod successors;
-pub(super) mod tables;
+pub(in crate::check) mod reads;
+pub(in crate::check) mod successors;
+pub(in crate::check) mod tables;
 pub(super) mod traffic;
-pub(super) mod travel;

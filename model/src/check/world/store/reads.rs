@@ -1,4 +1,4 @@
-//! Notes what a step reads of the nodes. A [search of sets](crate::check::world::sets) takes a step once for
+//! Notes what a step reads of the nodes. A search of sets takes a step once for
 //! all states that agree in that.
 
 use std::cell::RefCell;

@@ -26,8 +26,8 @@ use crate::check::world::state::{Rest, WorldState};
 use crate::check::world::{LEFT_OUT, Move, World};
 
 /// The parts of a state, as [`Parts`] numbers them.
-pub(super) const REST: usize = 0;
-pub(super) const MESSAGES: usize = 1;
+pub(crate) const REST: usize = 0;
+pub(crate) const MESSAGES: usize = 1;
 
 /// A step that is possible in all states with the same rest, or with the same rest and the same
 /// arriving message.

@@ -5,7 +5,7 @@ use std::fmt;
 
 use super::judged::{Judged, Standing};
 use super::unasked::ReadResult;
-use crate::check::explore::{Explorer, Report, Verdict};
+use crate::check::explore::{Report, Verdict};
 use crate::check::meanings::property_as_subject;
 use crate::check::questions::Asks;
 use crate::check::scenario::{Assumption, Evidence, Scenario};
@@ -65,15 +65,8 @@ pub struct Findings {
 }
 
 impl World {
-    /// Explores this world in one thread, and judges [`World::all_properties`]. A search that finds
-    /// more than `max_states` states is cut off.
-    pub fn check(&self, max_states: usize) -> Findings {
-        let search = Explorer::new(self).properties(self.all_properties()).max_states(max_states);
-        let search = search.properties(self.unlisted_properties()).properties(self.read_properties());
-        self.findings(&Self::explored(search.properties(self.properties_with_elections_left()), 1))
-    }
-
-    /// Judges the report of the one search that this world has had, with [`World::all_properties`].
+    /// Judges the report of the one search that this world has had. That search must have judged
+    /// [`World::all_properties`].
     pub fn findings(&self, report: &Report<Self>) -> Findings {
         let (scenario, is_whole) = (&self.scenario, report.complete());
         let evidence = if is_whole { scenario.best_evidence() } else { Evidence::CutOff };

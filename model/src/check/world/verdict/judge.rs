@@ -89,8 +89,8 @@ impl World {
 
     /// Returns the properties that the scenario does not name, and that need no further state. They do
     /// not change a verdict. If a search has them too, a [comparison](crate::check::compare) sees harm
-    /// that the world does not ask about. Those at rest come once more, like the
-    /// [`World::properties_with_elections_left`].
+    /// that the world does not ask about. Those at rest come once more, for the runs in which no
+    /// replica lacks an election.
     pub fn unlisted_properties(&self) -> Vec<Property<Self>> {
         let plain = self.unlisted_names().filter_map(|name| Some(self.property(name)?.harmless(true)));
         let at_rest = self.unlisted_names().filter(|name| Self::is_asked_at_rest(name));

@@ -25,7 +25,7 @@ impl World {
     /// Returns the properties and questions at rest once more, for the runs in which no replica lacks
     /// an election. A search that has them too lets [`World::telling_counterexample`] find a
     /// violation behind one that the budget `more_elections` causes.
-    pub fn properties_with_elections_left(&self) -> Vec<Property<Self>> {
+    pub(in crate::check) fn properties_with_elections_left(&self) -> Vec<Property<Self>> {
         let properties = self.scenario.expect.keys().filter(|name| Self::is_asked_at_rest(name));
         let questions = self.questions.iter().filter(|question| question.at_rest);
         let names = properties.chain(questions.map(|question| &question.name));

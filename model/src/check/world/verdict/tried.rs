@@ -8,11 +8,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, OnceLock};
 
 use super::ballots::Ballot;
-use crate::check::explore::{Explorer, Report};
 use crate::check::meanings::property_as_subject;
 use crate::check::scenario::{MAX_BUDGETS, MAX_CLIENTS, MAX_NODES, MAX_OPERATORS, ScriptStep};
+use crate::check::world::World;
 use crate::check::world::state::Rest;
-use crate::check::world::{World, WorldState};
 use crate::protocol::manual_failover::ManualFailover;
 
 /// Properties that hold for no good reason if an event never happens, each with a sentence that
@@ -167,19 +166,6 @@ fn bits(flags: &[AtomicBool; MAX_NODES]) -> u8 {
 }
 
 impl World {
-    /// Runs a search of a world with this number of threads. The result is that of
-    /// [`Explorer::run_threads`]. This function is not generic, so the explorer is compiled for
-    /// worlds once, in this crate, and not again in each crate that searches worlds.
-    pub fn explored(search: Explorer<'_, Self>, threads: usize) -> Report<Self> {
-        search.run_threads(threads)
-    }
-
-    /// Runs a search of a world with one thread, and then passes each state to `visit`. It is not
-    /// generic for the same reason as [`World::explored`].
-    pub fn explored_states(search: Explorer<'_, Self>, visit: &mut dyn FnMut(&WorldState)) -> Report<Self> {
-        search.project(visit).0
-    }
-
     /// Notes whether a state puts a property of liveness to the test. It does so if it violates the
     /// property for the moment.
     pub(crate) fn test_liveness(&self, s: &Rest) {

@@ -1,19 +1,14 @@
-//! Random walks through a world, for a [hunt](crate::check::hunt). A walk takes only steps of the world,
+//! A series of random walks through a world. A walk takes only steps of the world,
 //! and is judged by the properties that a search judges.
 
-mod imitate;
-mod landmarks;
-mod order;
-mod shorten;
-mod walk;
-
-use super::{Judged, World, WorldState};
-use crate::check::explore::{Bottoms, Counterexample, Finding, Outcome, Path, Property, Report};
+use super::landmarks::{Landmarks, Trail};
+use super::order::Order;
+use super::shorten;
+use super::walk::Walker;
+use crate::check::explore::{Counterexample, Finding, Outcome, Path, Property, Report};
 use crate::check::random::Random;
 use crate::check::scenario::Evidence;
-use landmarks::{Landmarks, Trail};
-use order::Order;
-use walk::Walker;
+use crate::check::world::{Judged, World, WorldState};
 
 /// The number of steps after which a walk is given up.
 const MAX_STEPS: usize = 400;
@@ -26,7 +21,7 @@ const MAX_SEARCHED: usize = 1_000;
 const PROBES: u64 = 16;
 
 /// A series of walks. Later ones begin where earlier ones have met something new.
-pub(in crate::check) struct Walks {
+pub(super) struct Walks {
     walker: Walker,
     landmarks: Landmarks,
     /// The properties and questions of the world.
@@ -34,7 +29,7 @@ pub(in crate::check) struct Walks {
 }
 
 impl Walks {
-    pub(in crate::check) fn new(mut world: World) -> Self {
+    pub(super) fn new(mut world: World) -> Self {
         world.max_searched = MAX_SEARCHED;
         Self {
             properties: world.all_properties(),
@@ -44,18 +39,18 @@ impl Walks {
     }
 
     /// Returns the number of states whose steps were computed.
-    pub(in crate::check) fn visited(&self) -> usize {
+    pub(super) fn visited(&self) -> usize {
         self.walker.visited.get()
     }
 
     /// Whether the series has used up its memory.
-    pub(in crate::check) fn is_full(&self) -> bool {
+    pub(super) fn is_full(&self) -> bool {
         self.walker.world.contents.node_count() > MAX_NODE_STATES || self.landmarks.len() > MAX_LANDMARKS
     }
 
     /// Takes one walk, and returns the results for those `open` properties and questions that it
     /// decides. Their run is shortened as long as `may_go_on` allows it.
-    pub(in crate::check) fn take_one(
+    pub(super) fn take_one(
         &mut self,
         mut random: Random,
         open: &[String],
@@ -78,7 +73,7 @@ impl Walks {
 
     /// Imitates the run for `name` that a search of another world has found. That world differs only in its
     /// reductions. Returns the results for `name`, and for those other `open` names that the run decides.
-    pub(in crate::check) fn imitate(
+    pub(super) fn imitate(
         &self,
         (other, report): (&World, &Report<World>),
         name: &str,
@@ -112,8 +107,9 @@ impl Walks {
         let mut results = results_of(&walker.world, &run, open.iter().filter(is_decided).map(|it| it.name()));
         for story in results.iter_mut().filter_map(|it| it.story.as_mut()) {
             let Some(property) = open.iter().find(|it| it.name() == story.property) else { continue };
-            let deciding =
-                walker.world.deciding_step(property.name(), &run.path, &|it| self.may_recover(it, property));
+            let deciding = walker
+                .world
+                .step_that_decides(property.name(), &run.path, &|it| self.may_recover(it, property));
             story
                 .events
                 .iter_mut()
@@ -148,16 +144,7 @@ fn results_of<'a>(
             lasso: run.lasso.as_ref().map(whole),
         }),
     };
-    let report = Report {
-        states: 0,
-        generated: 0,
-        depth: 0,
-        complete_depth: 0,
-        bounds: Default::default(),
-        findings: names.map(finding).collect(),
-        quiescent_not_bottom: None,
-        bottoms: Bottoms::none(),
-    };
+    let report = Report::of(names.map(finding).collect());
     let mut results = world.judged(&report, Evidence::CutOff, world.excused_writes());
     results.retain(|it| it.story.is_some());
     results

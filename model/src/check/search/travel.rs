@@ -7,13 +7,13 @@ use std::collections::HashMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::io;
 
-use super::messages::{Messages, What};
-use super::successors::{MESSAGES, REST};
-use super::tables::{Content, Kind, Renumber};
-use crate::check::explore::{Identity, Mix, Pair, Parts, Travels, read_number, write_number};
+use crate::check::explore::{Identity, Mix, Pair, Parts, Resources, Travels, read_number, write_number};
 use crate::check::world::World;
 use crate::check::world::reduce::symmetry::Symmetry;
 use crate::check::world::state::Rest;
+use crate::check::world::store::messages::{Messages, What};
+use crate::check::world::store::successors::{MESSAGES, REST};
+use crate::check::world::store::tables::{Content, Kind, Renumber};
 use crate::types::id::mix64;
 
 type Map<K, V> = HashMap<K, V, BuildHasherDefault<Mix>>;
@@ -51,8 +51,31 @@ pub struct Cache {
 }
 
 impl World {
+    /// Returns the identity of the world, if its states can go where these resources take them.
+    pub(super) fn identity_with(&self, resources: &Resources<'_>) -> io::Result<Identity> {
+        if resources.mesh.is_some() {
+            self.world_digest()?;
+        }
+        if resources.storage.checkpoint.is_some() && self.has_own_rule() {
+            return Err(io::Error::other("a world with a rule of another crate has no checkpoints"));
+        }
+        Ok(self.identity())
+    }
+
+    pub(super) fn identity(&self) -> Identity {
+        let left_out = match self.left_out.as_slice() {
+            [] => "all steps".into(),
+            texts => format!("no steps with the texts {texts:?}"),
+        };
+        Identity {
+            name: format!("{} under the rules {}", self.scenario.name, self.scenario.rules),
+            model: format!("{:?}", self.scenario),
+            options: vec![left_out],
+        }
+    }
+
     /// Appends the bytes that `encode` makes with the reader's numbers, behind the contents that it lacks.
-    pub(crate) fn write_value(
+    pub(super) fn write_value(
         &self,
         written: &mut Written,
         out: &mut Vec<u8>,
@@ -63,7 +86,7 @@ impl World {
     }
 
     /// Reads what [`Self::write_value`] has written.
-    pub(crate) fn read_value<T>(
+    pub(super) fn read_value<T>(
         &self,
         read: &mut Read,
         input: &mut &[u8],
@@ -167,7 +190,7 @@ impl Travels for World {
     const KEEPS_REPRESENTATIVES: bool = true;
 
     fn world_digest(&self) -> io::Result<u64> {
-        if !self.own.is_empty() {
+        if self.is_extended() {
             return Err(io::Error::other("a world with an extension can be explored only by one process"));
         }
         // A schedule ranks nodes by their places, and each process gives them other places.

@@ -9,9 +9,8 @@ use super::parts::{Aspect, Change, Levels, MAX_LEVELS, NONE, Parts, SAME, core_o
 use super::relation::{Need, Variable};
 use super::search::{Purpose, Search};
 use crate::check::explore::{StepKind, Test};
-use crate::check::world::events::calls::FirstNews;
-use crate::check::world::events::links::{source, target};
-use crate::check::world::events::sections::Section;
+use crate::check::world::FirstNews;
+use crate::check::world::Section;
 use crate::check::world::state::WorldState;
 use crate::check::world::store::direct::Event;
 use crate::check::world::store::edit::{Bound, Next, Only};
@@ -19,6 +18,7 @@ use crate::check::world::store::messages::Messages;
 use crate::check::world::store::reads::Reading;
 use crate::check::world::store::successors::{Events, Sink};
 use crate::check::world::{Step, World};
+use crate::check::world::{source, target};
 
 /// Steps that are found together.
 #[derive(Clone, Copy, Debug)]
@@ -57,7 +57,7 @@ impl World {
     }
 
     fn own_link(node: usize) -> u8 {
-        crate::check::world::events::links::link(node, node, false)
+        crate::check::world::link(node, node, false)
     }
 
     /// Finds the steps of a group. Returns what it has read of the messages, with its level.

@@ -7,12 +7,20 @@
 //! **A hunt is a sample: if it finds nothing, it shows nothing.** It has fixed seeds and reads no clock.
 //! Its worlds are its own, so it changes neither the states of a search nor what that has tried.
 
-use super::explore::{Report, Verdict};
-use super::questions::Asks;
-use super::random::Random;
-use super::retrace::{Told, ToldStep, follow};
-use super::scenario::{Scenario, ScenarioError};
-use super::world::{Extension, Findings, Judged, Standing, Walks, World};
+mod imitate;
+mod landmarks;
+mod order;
+mod series;
+mod shorten;
+mod walk;
+
+use self::series::Walks;
+use crate::check::explore::{Report, Verdict};
+use crate::check::questions::Asks;
+use crate::check::random::Random;
+use crate::check::retrace::{Told, ToldStep, follow};
+use crate::check::scenario::{Scenario, ScenarioError};
+use crate::check::world::{Extension, Findings, Judged, Standing, World};
 
 /// A hunt in one world.
 pub struct Hunt {

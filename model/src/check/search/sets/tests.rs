@@ -4,7 +4,6 @@ use std::ops::ControlFlow;
 
 use super::pulse::Pulse;
 use super::search::Search;
-use crate::check::explore::Explorer;
 use crate::check::scenario::Scenario;
 use crate::check::world::World;
 use crate::check::world::store::reads::Reading;
@@ -12,7 +11,7 @@ use crate::check::world::store::reads::Reading;
 /// Returns whether the sets have exactly the states of the explorer, each with its real steps.
 fn is_exact(name: &str, prepare: fn(&mut Search<'_>)) -> bool {
     let (world, mut states) = (World::new(Scenario::built_in(name).unwrap()).unwrap(), Vec::new());
-    World::explored_states(Explorer::new(&world), &mut |state| states.push(state.clone()));
+    world.search().only([]).visitor(|state| states.push(state.clone())).run().unwrap();
     let mut go_on = |_: &_| ControlFlow::Continue(());
     let mut search = Search::new(&world, &[], Pulse::new(usize::MAX, &mut go_on));
     prepare(&mut search);
