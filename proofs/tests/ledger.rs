@@ -1,21 +1,18 @@
 //! Claim: every built-in scenario has exactly this number of states when it is explored to its end,
 //! and its properties hold or fail as it expects.
 //!
-//! The commit that changes a number explains the change. Both explorers find equal numbers.
+//! The commit that changes a number explains the change.
 
-use std::ops::Range;
-use std::sync::{Arc, Mutex};
+mod by_stateright;
+mod left;
+mod results;
 
-use slotproof_model::check::explore::{Explorable, Parts, spawn_bfs_counts};
-use slotproof_model::check::questions::Asks;
+use std::sync::Mutex;
+
+use slotproof_model::check::explore::{Explorable, Parts};
 use slotproof_model::check::scenario::{BUILT_IN, Expect};
-use slotproof_model::check::world::{Findings, LEGEND, World};
-use slotproof_proofs::{
-    Explored, Row, built_in, counterexamples, explore, explore_with, pages, rules, seeded, worlds,
-};
-
-use crate::faults::CAUGHT;
-use crate::parts::{Part, cost, in_parts};
+use slotproof_model::check::world::Findings;
+use slotproof_proofs::{Row, built_in, counterexamples, explore, explore_with};
 
 static ALONE: Mutex<()> = Mutex::new(());
 
@@ -569,11 +566,6 @@ fn violated(findings: &Findings) -> String {
     Vec::from_iter(properties.filter_map(|it| Some(format!("{} {}", it.name, it.steps?)))).join(", ")
 }
 
-/// Returns the row of each world at the bound that its file names.
-fn at_own_bounds() -> Vec<Row> {
-    LEDGER.iter().chain(FURTHER).copied().filter(|row| row.1 == built_in(row.0).stale_headers).collect()
-}
-
 fn compare((name, stale, states, depth, violated): Row) {
     let mut scenario = built_in(name);
     scenario.stale_headers = stale;
@@ -614,29 +606,6 @@ fn compare((name, stale, states, depth, violated): Row) {
     }
 }
 
-#[test]
-fn each_violated_property_has_its_stored_counterexample() {
-    counterexamples::compare_names(&at_own_bounds());
-}
-
-#[test]
-fn links_to_counterexamples_lead_somewhere() {
-    assert_eq!(
-        counterexamples::broken_links("see [a](counterexamples/no-such-world) and [b](x.md)"),
-        ["counterexamples/no-such-world"]
-    );
-    for page in [
-        "docs/reference/hazards",
-        "docs/check/findings",
-        "docs/design/hardened",
-        "proofs/results/worlds",
-        "proofs/results/rules",
-    ] {
-        let text = pages::read(&format!("{page}.md"));
-        assert_eq!(counterexamples::broken_links(&text), [""; 0], "{page}.md");
-    }
-}
-
 /// Threads number the contents of nodes and messages in the order in which they find them. That
 /// must not change a counterexample.
 #[test]
@@ -653,34 +622,6 @@ fn a_counterexample_is_the_same_with_any_number_of_threads() {
     }
 }
 
-/// Compares the number of states with that of Stateright's own search, for worlds whose [`cost`] is in
-/// this range.
-fn by_stateright(part: Part, costs: Range<usize>, threads: usize) {
-    for (name, stale, states, ..) in part.of_rows(LEDGER.iter().filter(|row| costs.contains(&cost(row)))) {
-        let mut scenario = built_in(name);
-        scenario.stale_headers = *stale;
-        let world = World::new(scenario).expect("a world");
-        let counts = spawn_bfs_counts(Arc::new(world), threads);
-        assert_eq!(counts.states, *states, "{name}");
-    }
-}
-
-#[test]
-fn stateright_counts_the_same() {
-    by_stateright(Part::WHOLE, 0..1_000, 1);
-}
-
-#[test]
-#[ignore = "slow"]
-fn stateright_counts_the_same_of_small_worlds() {
-    by_stateright(Part::WHOLE, 1_000..10_000, 1);
-}
-
-in_parts!(stateright_counts_the_same_of_large_worlds, "long: 400 s", [a, b, c, d, e, f, g, h, i, j]);
-fn stateright_counts_the_same_of_large_worlds(part: Part) {
-    by_stateright(part, 10_000..usize::MAX, 2);
-}
-
 #[test]
 fn every_built_in_scenario_is_in_the_ledger() {
     for (name, _) in BUILT_IN {
@@ -694,156 +635,6 @@ fn every_built_in_scenario_is_in_the_ledger() {
             "{name}: the bound that ships is in the ledger"
         );
         assert_eq!(rows.collect::<Vec<u8>>(), scenario.also_with, "{name}: further bounds");
-    }
-}
-
-#[test]
-fn tables_of_worlds_are_current() {
-    pages::compare("docs/design/verification.md", &[("worlds", worlds::by_family(&at_own_bounds()))]);
-    pages::compare("docs/check/scenarios.md", &[("classes", worlds::options_by_class())]);
-    let legend = format!("```\n{LEGEND}\n```");
-    let parts = [("legend", legend), ("index", counterexamples::index(&at_own_bounds()))];
-    pages::compare("proofs/counterexamples/README.md", &parts);
-    pages::compare("proofs/seeded-faults/README.md", &[("index", seeded::index(CAUGHT))]);
-    let parts = [("rules", rules::in_full(LEDGER, CAUGHT)), ("switches", rules::of_switches())];
-    pages::compare("proofs/results/rules.md", &parts);
-    pages::compare("proofs/results/worlds.md", &[("worlds", worlds::in_full(LEDGER, FURTHER, LEFT))]);
-    pages::compare_whole("harness/src/cli/explain/searches.tsv", &worlds::for_explain(LEDGER, FURTHER, LEFT));
-    pages::compare_whole("harness/src/cli/explain/replays.tsv", &slotproof_proofs::replays::for_reports());
-}
-
-/// The properties that are violated with the hardened rules too.
-const LEFT: &[(&str, &str)] = &[
-    ("gossip-same-slot-keys", "S10 4, S6 4"),
-    ("gossip-rejoin", "S10 1, S6 6"),
-    ("gossip-forget-missed", "L7 1"),
-    ("gossip-forget-late", "L7 13"),
-    ("gossip-full-disk", "S4 5"),
-    ("migration-crash", "S6 11, S7 8, S8 9"),
-    ("migration-power", "S6 11, S7 8, S8 9"),
-    ("abort-during-ask", "S6 6, S7 7"),
-    ("migration-late-ask", "L5 12, S7 12, S8 12"),
-    ("migration-target-first", "S10 4, S14 3, S6 8"),
-    ("migration-source-first", "L1 8, L2 8, S6 10"),
-    ("migration-two-targets", "L5 2, S10 13, S6 12, S7 13, S8 19"),
-    ("migration-roll-back", "S6 9, S7 10, S8 13"),
-    ("migration-crash-2-keys", "S6 11, S7 8, S8 9"),
-    ("migration-crash-2-slots", "S7 8"),
-    ("power-loss-after-takeover", "L5 8, S7 11"),
-    ("migration-full-disk-crash", "L5 6, S4 8, S6 11, S7 8, S8 9, S9 8"),
-    ("migration-stuck", "L5 8"),
-    ("migration-stolen", "S10 3, S6 4"),
-    ("migration-stolen-crash", "S10 3, S6 4"),
-    ("failover-source", "S3 6"),
-    ("failover-replaced-reporter", "S5 3"),
-    ("failover-replica-restarts", "L4 9"),
-    ("liar-votes-twice", "S2 4"),
-    ("liar-says-fail", "S5 3, S6 18"),
-    ("liar-old-backup", "L1 2, S6 2"),
-    ("liar-old-slots", "L1 1, S6 1"),
-    ("migration-retry", "S6 9, S7 6, S8 7"),
-    ("migration-no-replace", "S7 6, S8 7"),
-    ("migration-two-operators", "L5 8, S10 10, S6 14, S8 16"),
-    ("migration-power-2-keys", "S6 11, S7 8, S8 9"),
-    ("migration-power-2-slots", "S7 8"),
-    ("migration-abort", "S6 8, S7 6, S8 7"),
-    ("migration-crash-2-slots-client", "S6 11, S7 8, S8 9"),
-    ("migration-power-2-slots-client", "S6 11, S7 8, S8 9"),
-    ("gossip-3-restart", "L2 14"),
-];
-
-#[test]
-fn each_move_that_fails_under_the_hardened_rules_has_a_twin() {
-    let twins = BUILT_IN.iter().filter(|(name, _)| name.starts_with("handover-twin"));
-    let abouts: Vec<String> = twins.map(|(name, _)| built_in(name).about).collect();
-    let is_named = |world: &str| abouts.iter().any(|it| it.split([' ', ',', ':']).any(|word| word == world));
-    let moves = LEFT
-        .iter()
-        .map(|(name, _)| *name)
-        .filter(|name| worlds::folder_of(name) == "migration" && !name.starts_with("liar"));
-    assert_eq!(moves.filter(|name| !is_named(name)).collect::<Vec<_>>(), [""; 0]);
-}
-
-/// Returns the names in a list of violated properties.
-fn names(violated: &str) -> impl Iterator<Item = &str> {
-    violated.split(", ").filter_map(|entry| Some(entry.split_once(' ')?.0))
-}
-
-/// [`under_hardened_rules`] shows that `LEFT` has all that the hardened rules violate, and the ledger has all that
-/// the rules of Redis violate.
-#[test]
-fn properties_that_hold_under_redis_hold_under_hardened_rules() {
-    for (world, left) in LEFT {
-        let row = LEDGER.iter().chain(FURTHER).find(|row| row.0 == *world).expect("a world of the ledger");
-        let added: Vec<&str> = names(left).filter(|name| !names(row.4).any(|it| it == *name)).collect();
-        assert_eq!(added, [""; 0], "{world}: violated only under the hardened rules");
-    }
-}
-
-/// Returns what a search under the hardened rules has found beside violated properties. The page of the
-/// worlds shows none of this, so each `[[never]]` has to hold.
-fn added_by_hardened_rules(e: &Explored) -> Vec<String> {
-    let denied = e.world.questions().iter().filter(|it| it.expected == Some(false) || it.asks == Asks::Never);
-    let mut all: Vec<String> =
-        denied.map(|q| q.name.clone()).filter(|name| e.steps(name).is_some()).collect();
-    all.extend(e.report.bounds.iter().map(|bound| format!("cut off by {bound}")));
-    let bottoms = &e.report.bottoms;
-    let is_endless = !bottoms.larger.is_empty() && !ENDLESS.contains(&e.world.scenario().name.as_str());
-    all.extend((is_endless || bottoms.stuck > 0).then(|| "a run that never comes to rest".into()));
-    all
-}
-
-#[test]
-#[ignore = "slow"]
-fn hardened_rules_leave_only_the_known_violations() {
-    under_hardened_rules(Part::WHOLE, 0..50_000);
-}
-
-in_parts!(hardened_rules_leave_only_the_known_violations_in_large_worlds, "long: 900 s", [a, b, c, d, e, f]);
-fn hardened_rules_leave_only_the_known_violations_in_large_worlds(part: Part) {
-    let _alone = ALONE.lock();
-    under_hardened_rules(part, 50_000..usize::MAX);
-}
-
-/// Compares the violations with `LEFT`. Also checks that no question gets a worse answer than under
-/// the rules of Redis.
-fn under_hardened_rules(part: Part, states: Range<usize>) {
-    let rows =
-        LEDGER.iter().chain(FURTHER).filter(|row| states.contains(&row.2) && worlds::is_hardened_too(row));
-    let mut wrong = Vec::new();
-    for row in part.of_rows(rows) {
-        let mut scenario = built_in(row.0);
-        (scenario.stale_headers, scenario.rules) = (row.1, "hardened".into());
-        let e = explore(scenario);
-        wrong.extend(added_by_hardened_rules(&e).into_iter().map(|added| (row.0, added)));
-        let found = violated(&e.world.findings(&e.report));
-        let known = LEFT.iter().find(|(name, _)| *name == row.0).map_or("", |(_, violated)| *violated);
-        wrong.extend((found != known).then_some((row.0, found)));
-    }
-    assert!(wrong.is_empty(), "these worlds violate something else than `LEFT` says: {wrong:?}");
-}
-
-/// Some worlds have the hardened rules in their files. What they violate, the rules of Redis violate
-/// too. Each search ends as soon as it has shown that.
-#[test]
-#[ignore = "long: 15 s"]
-fn hardened_worlds_violate_nothing_that_holds_under_redis() {
-    for row in LEDGER.iter().chain(FURTHER).filter(|row| !row.4.is_empty()) {
-        let mut scenario = built_in(row.0);
-        if scenario.rules_in_words() != "hardened" {
-            continue;
-        }
-        scenario.rules = "redis_7_0".into();
-        let world = World::new(scenario).expect("a world");
-        for name in names(row.4) {
-            let property = world.all_properties().into_iter().filter(|property| property.name() == name);
-            let report = world.search().only(property).stop_at_violation().run().expect("a report");
-            assert!(
-                report.counterexample(name).is_some(),
-                "{}: {name} holds under the rules of Redis",
-                row.0
-            );
-        }
     }
 }
 

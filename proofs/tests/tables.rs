@@ -1,5 +1,5 @@
 //! Claim: the tables of commands, of directives and of names in conditions in `docs/` agree with
-//! the code. `ledger.rs` checks the tables of worlds.
+//! the code. `ledger/results.rs` checks the tables of worlds.
 
 use slotproof_model::check::questions;
 use slotproof_node::commands::{self, Command};

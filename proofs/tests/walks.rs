@@ -16,7 +16,7 @@ use std::ops::RangeInclusive;
 
 use quickcheck::{Arbitrary, Gen};
 use slotproof_model::check::explore::{Explorable, StepKind, Taken};
-use slotproof_model::check::scenario::{BudgetSpec, Budgets, PROPERTIES, Scenario};
+use slotproof_model::check::scenario::{BudgetSpec, Budgets, Scenario, basic_properties};
 use slotproof_model::check::world::{Step, World, WorldState};
 use stateright::Model;
 
@@ -265,7 +265,7 @@ fn walks_of_thousands_of_steps_violate_nothing() {
 #[ignore = "slow"]
 fn walks_of_thousands_of_steps_with_every_property_on() {
     let all = [&OF_STEPS[..], &OF_STATES, &IN_THE_END, &OF_OPERATORS, &ELSEWHERE].concat();
-    assert_eq!(BTreeSet::from_iter(all), BTreeSet::from(PROPERTIES), "every property that a world can judge");
+    assert_eq!(BTreeSet::from_iter(all), BTreeSet::from_iter(basic_properties()), "every basic property");
     let strikes = |s: &mut Scenario| {
         s.faults.pauses = budget(250, Some(&["E"]), None);
         s.faults.early_pfail = budget(250, None, Some(&["E -> A", "E -> B", "E -> C", "E -> D"]));

@@ -11,7 +11,9 @@ use slotproof::report::check::{Method, News, Run, Status, property_as_subject, v
 use slotproof_model::Rules;
 use slotproof_model::check::explore::Reduction;
 use slotproof_model::check::limits::MAX_WORLD_BYTES;
-use slotproof_model::check::scenario::{BUILT_IN, Evidence, Expect, PROPERTIES, Scenario, ScenarioError};
+use slotproof_model::check::scenario::{
+    BUILT_IN, Evidence, Expect, Scenario, ScenarioError, basic_properties,
+};
 use slotproof_model::check::world::LEGEND;
 use slotproof_model::check::{language, retrace};
 
@@ -403,7 +405,7 @@ fn tell_news(args: &Check, scenario: &Scenario, news: News<'_>) {
         News::Progress { .. } => progress(scenario, &news),
         // A question is answered at the end; only a property is violated.
         News::Violation { property, .. }
-            if !scenario.expect.contains_key(property) && !PROPERTIES.contains(&property) => {}
+            if !scenario.expect.contains_key(property) && basic_properties().all(|it| it != property) => {}
         News::Violation { property, steps } if !args.quiet => {
             let expected = scenario.expect.get(property) == Some(&Expect::Violated);
             let expected = if expected { "expected" } else { "NOT EXPECTED" };

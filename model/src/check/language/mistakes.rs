@@ -2,7 +2,7 @@
 
 use toml::de::Error;
 
-use super::{Key, TABLES, explain, keys, table_at};
+use super::keys::{Key, TABLES, explain, keys, table_at};
 use crate::check::scenario::{FaultKind, nearest};
 
 /// What to do about some errors of syntax. Each line has the beginning of the message.
@@ -24,7 +24,7 @@ const MAX_QUOTES: usize = 32;
 const NO_RANGES: &str = "There are no ranges: a list names each number, as in `[0, 1, 2]`";
 
 /// Describes an error in a scenario file, and says what belongs at this place.
-pub(in crate::check) fn mistake(file: &str, error: &Error) -> String {
+pub(super) fn mistake(file: &str, error: &Error) -> String {
     let (text, message, path) = (error.to_string(), error.message(), path_of(error));
     let mut path: Vec<&str> = path.split('.').filter(|key| !key.is_empty()).collect();
     // The message follows the line of the file, or the path follows the message.
@@ -169,7 +169,7 @@ fn path_in(text: &str) -> Option<&str> {
 /// Finds the line of a file that a mistake is about, counted from 1. If the message ends with the
 /// path of a key, it is a line that sets this key. Otherwise it is the first line that contains
 /// something that the message quotes. A line that has the quoted text as a whole value comes first.
-pub(in crate::check) fn line_of(file: &str, message: &str) -> Option<usize> {
+pub(super) fn line_of(file: &str, message: &str) -> Option<usize> {
     let key = path_in(message).and_then(|path| path.rsplit('.').next());
     let quoted: Vec<&str> = message.split(['"', '`']).skip(1).step_by(2).take(MAX_QUOTES).collect();
     let line_with = |is_it: &dyn Fn(&str) -> bool| file.lines().position(is_it).map(|at| at + 1);

@@ -5,7 +5,7 @@ pub const VERSION: u32 = 2;
 
 /// The keys of version 1 that have another name in version 2: the table, the old name and the new
 /// one. The table is empty for a key of the whole file.
-pub(in crate::check) const RENAMED_KEYS: [(&str, &str, &str); 6] = [
+pub(super) const RENAMED_KEYS: [(&str, &str, &str); 6] = [
     ("", "d", "stale_headers"),
     ("", "further_d", "also_with"),
     ("", "alike", "symmetric"),

@@ -13,7 +13,7 @@ mod states;
 
 use serde::{Deserialize, Serialize};
 
-use super::scenario::{Expect, PROPERTIES, Scenario, ScenarioError, is_default};
+use super::scenario::{Expect, Scenario, ScenarioError, is_basic_property, is_default};
 
 pub use condition::Condition;
 pub(crate) use condition::{Moment, NULL, STRANGER};
@@ -123,7 +123,7 @@ impl Scenario {
             .map(|q| (Asks::Never, &q.name, &q.state, q.at_rest, Some(q.expect.0 == Expect::Violated)));
         for (asks, name, state, at_rest, expected) in reach.chain(never) {
             let name = name.as_ref().unwrap_or(state).clone();
-            let is_property = PROPERTIES.contains(&name.as_str()) || self.expect.contains_key(&name);
+            let is_property = is_basic_property(&name) || self.expect.contains_key(&name);
             if is_property || all.iter().any(|q| q.name == name) {
                 return Err(ScenarioError(format!("two questions or properties are called {name:?}")));
             }

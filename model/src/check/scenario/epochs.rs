@@ -5,7 +5,7 @@ use super::{NodeSpec, Scenario, ScenarioError};
 use crate::compact::sort_by_key;
 
 /// The key with which a sweep names an order, such as `B<A<C`. No file has it.
-pub(super) const EPOCH_ORDER: &str = "epoch_order";
+pub(in crate::check) const EPOCH_ORDER: &str = "epoch_order";
 /// The greatest number of masters whose orders are all listed.
 const MAX_MASTERS: usize = 4;
 
@@ -31,15 +31,17 @@ impl Scenario {
     }
 
     /// Deals the epochs of the masters out again, in ascending order. Equal ones are raised to differ.
-    pub(super) fn with_epoch_order(mut self, order: &str) -> Result<Self, ScenarioError> {
-        let wrong = |why: String| ScenarioError(format!("{EPOCH_ORDER} = {order}: {why}"));
+    pub(in crate::check) fn with_epoch_order(mut self, order: &str) -> Result<Self, ScenarioError> {
         let masters = self.masters_by_epoch();
         let named = Vec::from_iter(order.split('<').map(str::trim));
         if named.len() != masters.len() || !masters.iter().all(|name| named.contains(name)) {
-            return Err(wrong(format!("an order names each master once, as in '{}'", masters.join("<"))));
+            return Err(ScenarioError(format!(
+                "an order names each master once, as in '{}'",
+                masters.join("<")
+            )));
         }
         if self.has_further_epochs() {
-            return Err(wrong(
+            return Err(ScenarioError(
                 "the start has further epochs that must fit, so change them in the file".into(),
             ));
         }
@@ -51,7 +53,6 @@ impl Scenario {
             self.nodes[position].epoch = epoch.max(least);
             least = epoch.max(least).saturating_add(1);
         }
-        self.validate().map_err(|ScenarioError(why)| wrong(why))?;
         Ok(self)
     }
 

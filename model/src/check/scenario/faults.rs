@@ -42,7 +42,7 @@ impl Budgets {
     }
 
     /// Returns how often the fault may happen, in all places together.
-    pub(super) fn times(&self) -> usize {
+    pub(in crate::check) fn times(&self) -> usize {
         self.0.iter().map(|budget| usize::from(budget.times)).sum()
     }
 }
@@ -109,7 +109,7 @@ pub(crate) fn link_bit(from: usize, to: usize) -> u64 {
 
 impl Faults {
     /// Returns the budgets of each kind of fault.
-    pub(super) fn kinds(&self) -> impl Iterator<Item = (FaultKind, &Budgets)> {
+    pub(in crate::check) fn kinds(&self) -> impl Iterator<Item = (FaultKind, &Budgets)> {
         FaultKind::ALL.iter().map(|&kind| (kind, self.of(kind)))
     }
 

@@ -6,7 +6,7 @@ use crate::check::properties::{promises, sides};
 /// In `[expect]`, this name stands for the promises of each node, S23 to S42.
 const ALL: &str = "promises";
 
-/// Returns the codes that `[expect]` can name beside the released list and the properties of reads.
+/// Returns the codes of the promises, and of the properties that judge each side of a partition.
 pub(super) fn codes() -> impl Iterator<Item = &'static str> {
     promises::codes().chain([promises::ANY_INPUT]).chain(sides::CODES)
 }
@@ -21,7 +21,7 @@ impl Scenario {
         self
     }
 
-    pub(super) fn spell_out_promises(&mut self) {
+    pub(in crate::check) fn spell_out_promises(&mut self) {
         let Some(expect) = self.expect.remove(ALL) else { return };
         for code in promises::codes() {
             self.expect.entry(code.into()).or_insert(expect);

@@ -6,8 +6,7 @@ use crate::protocol::command::Command;
 pub(crate) const S21: &str = "S21";
 pub(crate) const S22: &str = "S22";
 
-/// The properties of reads. `[expect]` can name them beside [`PROPERTIES`](super::PROPERTIES),
-/// which is released and cannot grow.
+/// The properties of reads.
 pub(crate) const OF_READS: [&str; 2] = [S21, S22];
 
 impl Scenario {

@@ -1,9 +1,6 @@
 //! Advice for a world that is too large to be explored to its end.
 
-use super::{BUILT_IN, Budgets, Family, FaultKind, Scenario};
-
-/// The greatest distance at which two scenarios are called similar.
-const MAX_DISTANCE: usize = 2;
+use super::{Budgets, Family, Scenario};
 
 impl Scenario {
     /// Returns changes that would make the world smaller, each with the condition under which it is
@@ -64,44 +61,5 @@ impl Scenario {
             (masters > 3, "fewer masters: three are enough for a majority without one of them"),
         ];
         all.into_iter().filter(|(helps, _)| *helps).map(|(_, advice)| advice).collect()
-    }
-
-    /// Returns the built-in scenario that is most similar to this one, if there is a similar one. It
-    /// is none of those that take too long for everyday tests.
-    pub fn similar_built_in(&self) -> Option<&'static str> {
-        let counts = self.counts();
-        let distance = |name: &str| {
-            let other = Self::built_in(name).ok()?;
-            let is_other = other.name != self.name && other.family == self.family && !other.long;
-            let differences = other.counts().into_iter().zip(&counts).map(|(a, b)| a.abs_diff(*b));
-            is_other.then(|| (differences.sum::<usize>(), other.rules != self.rules))
-        };
-        let all = BUILT_IN.iter().filter_map(|(name, _)| Some((distance(name)?, *name)));
-        // Of equally similar worlds, one with the same rules comes first. Among these, the one with the
-        // shortest name is usually the plainest.
-        all.min_by_key(|(distance, name)| (*distance, name.len()))
-            .filter(|((distance, _), _)| *distance <= MAX_DISTANCE)
-            .map(|(_, name)| name)
-    }
-
-    /// Counts the parts of the world, and the faults of each kind. A node that is dead from the start
-    /// counts like one that dies.
-    fn counts(&self) -> Vec<usize> {
-        let replicas = self.nodes.iter().filter(|n| n.replica_of.is_some()).count();
-        let mut counts = vec![
-            self.nodes.len() - replicas,
-            replicas,
-            self.keys.len(),
-            self.clients + self.client_kinds.iter().map(|client| client.count).sum::<usize>(),
-            self.operators.len(),
-        ];
-        for (kind, budgets) in self.faults.kinds() {
-            counts.push(match kind {
-                FaultKind::MoreElections => 0,
-                FaultKind::Death => budgets.times() + self.nodes.iter().filter(|n| n.down).count(),
-                _ => budgets.times(),
-            });
-        }
-        counts
     }
 }

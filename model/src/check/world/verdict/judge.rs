@@ -10,7 +10,7 @@ use crate::check::environment::methods::*;
 use crate::check::explore::Property;
 use crate::check::properties::{self as named, Cluster, Copy, KeyView, NodeStep, NodeView, Violation, sides};
 use crate::check::questions::Asks;
-use crate::check::scenario::{PROPERTIES, ProcessCommand, ScriptStep};
+use crate::check::scenario::{ProcessCommand, ScriptStep, basic_properties, is_basic_property};
 use crate::check::world::events::jobs::JobStep;
 use crate::check::world::events::links::{is_reply, source, target};
 use crate::check::world::events::replication::FeedStep;
@@ -102,7 +102,7 @@ impl World {
         let is_left_out = move |name: &str| {
             is_listed(name) || ONLY_IF_LISTED.contains(&name) || name == "S6" && is_listed("S6m")
         };
-        PROPERTIES.into_iter().filter(move |it| {
+        basic_properties().filter(move |it| {
             !is_left_out(it) && self.scenario.can_be_judged(it, true).is_ok() && self.property(it).is_some()
         })
     }
@@ -176,7 +176,7 @@ impl World {
             return property(self, s);
         }
         // A question or a property of another crate may have the code of a promise that the world does not name.
-        if !PROPERTIES.contains(&name) && !self.scenario.expect.contains_key(name) {
+        if !is_basic_property(name) && !self.scenario.expect.contains_key(name) {
             return self.own_complaint(name, s);
         }
         let Some((name, property)) = AT_REST.iter().chain(&ALWAYS).find(|(n, _)| *n == name) else {

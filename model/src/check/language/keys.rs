@@ -1,31 +1,28 @@
 //! Explains the language of scenarios. The texts are the doc comments of the types that read a
 //! scenario, so each key is documented in one place.
 
-mod mistakes;
-mod versions;
-
-use super::scenario::FaultKind;
-
-pub(super) use mistakes::{line_of, mistake};
-pub(super) use versions::RENAMED_KEYS;
-pub use versions::{VERSION, current_name};
+use super::VERSION;
+use crate::check::scenario::FaultKind;
 
 /// The source files that define these types.
 const SOURCE: &str = concat!(
-    include_str!("scenario.rs"),
-    include_str!("scenario/clients.rs"),
-    include_str!("scenario/directives.rs"),
-    include_str!("scenario/faults.rs"),
-    include_str!("scenario/kinds.rs"),
-    include_str!("scenario/node.rs"),
-    include_str!("scenario/script.rs"),
-    include_str!("scenario/streams.rs"),
-    include_str!("questions/mod.rs"),
-    include_str!("../mutation.rs")
+    include_str!("../scenario/mod.rs"),
+    include_str!("../scenario/expect.rs"),
+    include_str!("../scenario/key.rs"),
+    include_str!("../scenario/options.rs"),
+    include_str!("../scenario/clients.rs"),
+    include_str!("../scenario/directives.rs"),
+    include_str!("../scenario/faults.rs"),
+    include_str!("../scenario/kinds.rs"),
+    include_str!("../scenario/node.rs"),
+    include_str!("../scenario/script.rs"),
+    include_str!("../scenario/streams.rs"),
+    include_str!("../questions/mod.rs"),
+    include_str!("../../mutation.rs")
 );
 
 /// The types, each with the table of a scenario file that it reads.
-const TABLES: [(&str, &str); 15] = [
+pub(super) const TABLES: [(&str, &str); 15] = [
     ("Scenario", "a scenario"),
     ("NodeSpec", "[[node]]"),
     ("DiskSpec", "`disk` of a [[node]]"),
@@ -175,7 +172,7 @@ pub fn explain(name: &str) -> Vec<Key> {
 
 /// Returns the table at a path, as [`TABLES`] names it. The text is empty if it has no keys of its
 /// own, like `[expect]`.
-fn table_at(path: &[&str]) -> &'static str {
+pub(super) fn table_at(path: &[&str]) -> &'static str {
     match path {
         [] => "a scenario",
         ["node", "disk"] => "`disk` of a [[node]]",

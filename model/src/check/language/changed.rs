@@ -3,9 +3,8 @@
 
 use toml::Value;
 
-use super::epochs::EPOCH_ORDER;
-use super::file::{File, from_table};
-use super::{Scenario, ScenarioError, nearest};
+use super::file::File;
+use crate::check::scenario::{EPOCH_ORDER, Scenario, ScenarioError, from_table, nearest};
 use crate::check::{cards, language};
 
 impl Scenario {
@@ -18,7 +17,8 @@ impl Scenario {
     pub fn parse_changed(text: &str, key: &str, value: &str) -> Result<Self, ScenarioError> {
         let unchanged = Self::parse(text)?;
         if key == EPOCH_ORDER {
-            return unchanged.with_epoch_order(value);
+            let changed = unchanged.with_epoch_order(value).and_then(|it| it.validate().map(|()| it));
+            return changed.map_err(|ScenarioError(why)| ScenarioError(format!("{key} = {value}: {why}")));
         }
         let wrong = |e: toml::de::Error| ScenarioError(format!("{key} = {value}: {}", e.message()));
         let file = File::read(text)?;

@@ -5,9 +5,10 @@ use serde::de::DeserializeOwned;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue, Deserializer};
 
-use super::{Expect, Options, PROPERTIES, Scenario, ScenarioError};
-use crate::check::language::{self, VERSION};
+use super::mistakes::mistake;
+use super::versions::{RENAMED_KEYS, VERSION};
 use crate::check::limits::{MAX_LIST_ENTRIES, MAX_TEXT_BYTES, MAX_WORLD_BYTES};
+use crate::check::scenario::{Expect, Options, Scenario, ScenarioError, is_basic_property};
 use crate::compact::Gather;
 
 /// The switches of version 1 that no longer exist. Neither has ever changed a step of a world.
@@ -47,7 +48,7 @@ impl<'a> File<'a> {
         if text.len() > MAX_WORLD_BYTES {
             return Err(ScenarioError(format!("a world has at most {MAX_WORLD_BYTES} bytes")));
         }
-        let root = DeTable::parse(text).map_err(|e| ScenarioError(language::mistake(text, &e)))?;
+        let root = DeTable::parse(text).map_err(|e| ScenarioError(mistake(text, &e)))?;
         let mut file = Self {
             text,
             root,
@@ -73,7 +74,7 @@ impl<'a> File<'a> {
     pub(super) fn to<T: DeserializeOwned>(&self) -> Result<T, ScenarioError> {
         T::deserialize(Deserializer::from(self.root.clone())).map_err(|mut error| {
             error.set_input(Some(self.text));
-            ScenarioError(language::mistake(self.text, &error))
+            ScenarioError(mistake(self.text, &error))
         })
     }
 
@@ -100,9 +101,7 @@ impl<'a> File<'a> {
         // It also allowed a property about something that the world lacks. Such a property is left
         // out, so that no verdict says that it holds.
         let is_vacuous = |name: &String, expect: &Expect| {
-            *expect == Expect::Holds
-                && PROPERTIES.contains(&name.as_str())
-                && scenario.can_be_judged(name, true).is_err()
+            *expect == Expect::Holds && is_basic_property(name) && scenario.can_be_judged(name, true).is_err()
         };
         let judged = scenario.expect.clone().into_iter().filter(|(name, expect)| !is_vacuous(name, expect));
         scenario.expect = judged.into_map();
@@ -145,7 +144,7 @@ impl<'a> File<'a> {
     }
 
     fn rename_keys(&mut self) -> Result<(), ScenarioError> {
-        for (table, old, new) in language::RENAMED_KEYS {
+        for (table, old, new) in RENAMED_KEYS {
             let Some(table) = self.table(table) else { continue };
             let Some((key, value)) = table.remove_entry(old) else { continue };
             if table.insert(Spanned::new(key.span(), new.into()), value).is_some() {
@@ -208,12 +207,6 @@ impl<'a> File<'a> {
         let breaks = self.text.bytes().take(place.span().start).filter(|&byte| byte == b'\n').count();
         ScenarioError(format!("line {}: {problem}", breaks + 1))
     }
-}
-
-/// Reads a table into a type. It goes through text, so that each type of a world is compiled for one
-/// deserializer and not for two.
-pub(super) fn from_table<T: DeserializeOwned>(table: &toml::Table) -> Result<T, toml::de::Error> {
-    T::deserialize(Deserializer::from(DeTable::parse(&table.to_string())?))
 }
 
 fn number(value: &DeValue<'_>) -> Option<u32> {

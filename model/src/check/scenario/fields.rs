@@ -1,25 +1,10 @@
-//! Writes a scenario as a file. The keys come from the types that read them.
+//! Converts the fields of a scenario to TOML and back. A key with its default value is not written.
 
 use serde::de::DeserializeOwned;
 use serde::ser::Error;
 use serde::{Serialize, Serializer};
 use toml::Table;
-
-use super::file::from_table;
-use super::{Scenario, ScenarioError};
-use crate::check::language::VERSION;
-
-impl Scenario {
-    /// Returns the text of a file from which [`Self::parse`] reads this scenario.
-    ///
-    /// # Errors
-    /// If it has an option for which the language has no key, such as `two_links`.
-    pub fn to_toml(&self) -> Result<String, ScenarioError> {
-        let keys =
-            toml::to_string(self).map_err(|e| ScenarioError(format!("no file can hold this world: {e}")))?;
-        Ok(format!("version = {VERSION}\n{keys}"))
-    }
-}
+use toml::de::{DeTable, Deserializer};
 
 pub(in crate::check) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
@@ -38,4 +23,10 @@ where
         return Err(S::Error::custom("it has an option for which the language has no key"));
     }
     own.serialize(to)
+}
+
+/// Reads a table into a type. It goes through text, so that each type of a world is compiled for one
+/// deserializer and not for two.
+pub(in crate::check) fn from_table<T: DeserializeOwned>(table: &Table) -> Result<T, toml::de::Error> {
+    T::deserialize(Deserializer::from(DeTable::parse(&table.to_string())?))
 }
