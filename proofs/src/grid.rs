@@ -146,7 +146,7 @@ impl Cell {
 
     fn budgets(&self) -> String {
         let (key, place, _) = self.fault;
-        let of_group = |nodes: &[&str]| format!("[[directives]]\nnodes = {nodes:?}\n{key} = 1");
+        let of_group = |nodes: &[&str]| format!("{key} = {{ times = 1, nodes = {nodes:?} }}");
         let budget = match place {
             Place::Master => format!("{key} = {{ times = 1, nodes = ['A'] }}"),
             Place::Links(links) => format!("{key} = {{ times = 1, links = [{links}] }}"),

@@ -57,7 +57,8 @@ fn a_master_that_is_cut_off_stops_serving() {
             { name = "B", epoch = 2, slots = [1] },
             { name = "C", epoch = 3, slots = [2] },
         ]
-        directives = [{ nodes = ["A"], partitions = 1, permanent_partitions = 1 }]
+        faults.partitions = { times = 1, nodes = ["A"] }
+        faults.permanent_partitions = { times = 1, nodes = ["A"] }
         options = { most_faults = 1, clear_reports = true, fail_to_subject = false }
         reach = [{ name = "A stops serving, and B marks it FAIL", state = "!A.cluster_ok && B.sees(A).fail" }]
     "#;

@@ -3,10 +3,10 @@
 
 use serde::de::DeserializeOwned;
 use toml::Spanned;
-use toml::de::{DeTable, DeValue, Deserializer};
+use toml::de::{DeArray, DeTable, DeValue, Deserializer};
 
 use super::mistakes::mistake;
-use super::versions::{RENAMED_KEYS, VERSION};
+use super::versions::{MOVED_BUDGETS, RENAMED_KEYS, VERSION};
 use crate::check::limits::{MAX_LIST_ENTRIES, MAX_TEXT_BYTES, MAX_WORLD_BYTES};
 use crate::check::scenario::{Expect, Options, Scenario, ScenarioError, is_basic_property};
 use crate::compact::Gather;
@@ -43,7 +43,7 @@ pub(super) struct File<'a> {
 }
 
 impl<'a> File<'a> {
-    /// Reads a file. One without the key `version` may have the keys of both versions.
+    /// Reads a file. One without the key `version` may have the keys of all versions.
     pub(super) fn read(text: &'a str) -> Result<Self, ScenarioError> {
         if text.len() > MAX_WORLD_BYTES {
             return Err(ScenarioError(format!("a world has at most {MAX_WORLD_BYTES} bytes")));
@@ -66,6 +66,9 @@ impl<'a> File<'a> {
             file.is_version_1 = version.is_some();
             file.rename_keys()?;
             file.take_removed_keys()?;
+        }
+        if version.is_none_or(|version| version < 3) {
+            MOVED_BUDGETS.iter().try_for_each(|kind| file.move_budgets(kind.key()))?;
         }
         Ok(file)
     }
@@ -155,6 +158,44 @@ impl<'a> File<'a> {
             self.is_version_1 = true;
         }
         Ok(())
+    }
+
+    /// Moves the budgets with this key from the tables `[[directives]]` to `[faults]`.
+    fn move_budgets(&mut self, name: &'static str) -> Result<(), ScenarioError> {
+        let mut budgets = self.take_budgets(name);
+        let Some(place) = budgets.first().map(Spanned::span) else { return Ok(()) };
+        // A sweep can name a single budget by its key alone.
+        let value = match budgets.len() {
+            1 => budgets.remove(0),
+            _ => Spanned::new(place.clone(), DeValue::Array(DeArray::from_iter(budgets))),
+        };
+        let key = |name: &'static str| Spanned::new(place.clone(), name.into());
+        let empty = Spanned::new(place.clone(), DeValue::Table(DeTable::new()));
+        self.root.get_mut().entry(key("faults")).or_insert(empty);
+        match self.table("faults").and_then(|faults| faults.insert(key(name), value)) {
+            Some(other) => Err(self.wrong_at(
+                &other,
+                format!("`{name}` stands in [[directives]] too: keep it only in [faults]"),
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// Removes a key from each table `[[directives]]`, and returns its values as budgets for the table's nodes.
+    fn take_budgets(&mut self, name: &str) -> Vec<Spanned<DeValue<'a>>> {
+        let Some(DeValue::Array(tables)) = self.root.get_mut().get_mut("directives").map(Spanned::get_mut)
+        else {
+            return Vec::new();
+        };
+        let budget_of = |table: &mut Spanned<DeValue<'a>>| {
+            let DeValue::Table(table) = table.get_mut() else { return None };
+            let (key, times) = table.remove_entry(name)?;
+            let mut budget = DeTable::new();
+            budget.insert(Spanned::new(key.span(), "times".into()), times);
+            budget.extend(table.get_key_value("nodes").map(|(key, nodes)| (key.clone(), nodes.clone())));
+            Some(Spanned::new(key.span(), DeValue::Table(budget)))
+        };
+        tables.iter_mut().filter_map(budget_of).collect()
     }
 
     fn take_removed_keys(&mut self) -> Result<(), ScenarioError> {

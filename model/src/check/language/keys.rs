@@ -134,7 +134,7 @@ pub fn keys() -> Vec<Key> {
         kind: "u8".into(),
         text: format!(
             "The version of the language in which the file is written. The current one is {VERSION}, and a \
-             later one is refused. A file without this key may have the keys of the versions 1 and 2."
+             later one is refused. A file without this key may have the keys of all versions."
         ),
     });
     keys.push(Key {

@@ -3,7 +3,8 @@
 use toml::de::Error;
 
 use super::keys::{Key, TABLES, explain, keys, table_at};
-use crate::check::scenario::{FaultKind, nearest};
+use super::versions::MOVED_BUDGETS;
+use crate::check::scenario::nearest;
 
 /// What to do about some errors of syntax. Each line has the beginning of the message.
 const HINTS: [(&str, &str); 5] = [
@@ -38,12 +39,12 @@ pub(super) fn mistake(file: &str, error: &Error) -> String {
         let meant = OTHER_WORDS.iter().find(|(word, _)| *word == unknown).map_or(unknown, |(_, key)| *key);
         nearest(if of_table().any(|key| key == meant) { meant } else { unknown }, of_table())
     });
-    if let Some(kind) = FaultKind::OF_DIRECTIVES
-        .iter()
-        .find(|it| path.first() == Some(&"faults") && unknown == Some(it.key()))
+    if let Some(key) =
+        unknown.filter(|key| path == ["directives"] && MOVED_BUDGETS.iter().any(|it| it.key() == *key))
     {
-        let table = format!("[[directives]]\nnodes = [\"A\"]\n{} = 1", kind.key());
-        return format!("{text}\nThis budget stands in a table that names its nodes:\n{table}\n");
+        return format!(
+            "{text}\nSince version 3 this budget stands in [faults]: {key} = {{ times = 1, nodes = [\"A\"] }}\n"
+        );
     }
     let hint =
         HINTS.iter().find(|(start, _)| message.starts_with(start)).map(|(_, hint)| (*hint).to_string());

@@ -1,7 +1,18 @@
 //! The versions of the language, and the names that have changed between them.
 
+use crate::check::scenario::FaultKind;
+
 /// The version of the language. A file names its version with the key `version`.
-pub const VERSION: u32 = 2;
+pub const VERSION: u32 = 3;
+
+/// The budgets of `[faults]` that version 2 had in tables `[[directives]]`, for the `nodes` of the table.
+pub(super) const MOVED_BUDGETS: [FaultKind; 5] = [
+    FaultKind::RefusedMigrate,
+    FaultKind::Partition,
+    FaultKind::PermanentPartition,
+    FaultKind::HostCrash,
+    FaultKind::HostFailure,
+];
 
 /// The keys of version 1 that have another name in version 2: the table, the old name and the new
 /// one. The table is empty for a key of the whole file.

@@ -103,7 +103,7 @@ impl Assumption {
             meaning: "Properties at rest judge the side with the majority, or else each side alone. So they \
                 can hold while both sides serve one slot. L9 says whether a minority stops",
             needs: "`permanent_partitions`",
-            applies: |s| s.directives.iter().any(|it| it.permanent_partitions.is_some_and(|times| times > 0)),
+            applies: |s| !s.faults.permanent_partitions.is_empty(),
         },
         Self {
             name: "nodes do not lie",

@@ -7,9 +7,6 @@ use crate::config::Config;
 use crate::rules::Product;
 
 /// Directives of some nodes. A later table overrides an earlier one.
-///
-/// New keys of worlds go here, because [`Scenario`] and most of its parts cannot grow without breaking
-/// programs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
@@ -47,22 +44,6 @@ pub struct DirectiveSpec {
     /// These nodes have a settled start, as all nodes have with `settled = true` above the first table. The
     /// default is false.
     pub settled: Option<bool>,
-    /// A fault budget: how often these nodes together may refuse the key of a MIGRATE, as a target at its
-    /// `maxmemory` does. The source keeps the key, and the operator gets an error. Each table has its own budget.
-    pub refused_migrates: Option<u8>,
-    /// A fault budget: how often a partition may cut these nodes off from all others. It holds back the
-    /// bus, replication and MIGRATE in both directions, and heals in the end. Clients and operators reach
-    /// both sides.
-    pub partitions: Option<u8>,
-    /// A fault budget like `partitions`, for one that never heals. It shows what each side does meanwhile.
-    /// Properties at rest then judge the side with a majority of the masters, and count the other nodes as
-    /// failed. If no side has a majority, they judge each side.
-    pub permanent_partitions: Option<u8>,
-    /// A fault budget: how often these nodes may lose power in the same step, because they share a host.
-    /// Each restarts with what it had made durable with fsync.
-    pub host_crashes: Option<u8>,
-    /// A fault budget: with 1, these nodes may fail permanently in the same step, because they share a host.
-    pub host_failures: Option<u8>,
 }
 
 impl Scenario {
@@ -117,10 +98,6 @@ impl Scenario {
 
     pub(crate) fn pauses_reads(&self, node: usize) -> bool {
         self.directive(node, |it| it.pauses_reads) == Some(true)
-    }
-
-    pub(crate) fn refuses_migrates(&self) -> bool {
-        self.directives.iter().any(|table| table.refused_migrates.is_some_and(|times| times > 0))
     }
 
     pub(crate) fn has_any_long_pauses(&self) -> bool {

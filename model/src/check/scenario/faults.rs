@@ -19,7 +19,8 @@ pub struct BudgetSpec {
     /// How often the fault may happen, in all places together.
     pub times: u8,
     /// The nodes that the fault may strike, if it is a fault of nodes. The default is `nodes` of
-    /// `[faults]`.
+    /// `[faults]`. A partition or the loss of a host strikes all these nodes at once, and ignores
+    /// `nodes` of `[faults]`.
     pub nodes: Option<Vec<String>>,
     /// The links that the fault may strike, if it is a fault of links. Each is written as `A -> B`.
     /// The default is all links.
@@ -142,11 +143,6 @@ impl Scenario {
                 all.extend(counts.then_some((account, spec.times)));
             }
         }
-        for table in &self.directives {
-            for &kind in FaultKind::OF_DIRECTIVES.iter().filter(|&&kind| table.budget(kind) > 0) {
-                all.push((self.account_of_table(kind, &table.nodes)?, table.budget(kind)));
-            }
-        }
         for kind in self.given_faults() {
             if let Some((_, what)) = kind.row().wants.filter(|(is_met, _)| !is_met(self)) {
                 return Err(ScenarioError(format!("`{}` wants {what}", kind.key())));
@@ -158,16 +154,19 @@ impl Scenario {
         Ok(all)
     }
 
-    /// Returns the kinds of faults that may happen, by `[faults]` or by `[[directives]]`.
+    /// Returns the kinds of faults that may happen.
     pub(crate) fn given_faults(&self) -> impl Iterator<Item = FaultKind> {
-        let is_given = |kind: &FaultKind| self.directives.iter().any(|table| table.budget(*kind) > 0);
-        self.faults.given().chain(FaultKind::OF_DIRECTIVES.iter().copied().filter(is_given))
+        self.faults.given()
     }
 
-    fn account_of_table(&self, kind: FaultKind, names: &[String]) -> Result<Account, ScenarioError> {
-        let nodes = self.nodes_as_bits(names)?;
+    pub(crate) fn refuses_migrates(&self) -> bool {
+        !self.faults.refused_migrates.is_empty()
+    }
+
+    /// Returns the account of a fault that strikes all these nodes at once.
+    fn account_of_group(&self, kind: FaultKind, nodes: u8) -> Result<Account, ScenarioError> {
         let wrong = |what: &str| Err(ScenarioError(format!("`{}` wants {what}", kind.key())));
-        if kind.is_of_group() && nodes == 0 {
+        if nodes == 0 {
             return wrong("at least one node in `nodes`");
         }
         if !matches!(kind, FaultKind::Partition | FaultKind::PermanentPartition) {
@@ -175,7 +174,7 @@ impl Scenario {
         }
         let side = |bit: u8| (0..self.nodes.len()).filter(move |node| nodes >> node & 1 == bit);
         match side(1).flat_map(|from| side(0).map(move |to| link_bit(from, to))).sum() {
-            0 => wrong("the nodes of one side in `nodes`, and not all nodes"),
+            0 => wrong("the nodes of one side, and not all nodes, as in { times = 1, nodes = [\"A\"] }"),
             links => Ok(Account { kind, nodes, links }),
         }
     }
@@ -190,7 +189,17 @@ impl Scenario {
                 Ok(Account { kind, nodes: 0, links: named })
             }
             (false, nodes, None) => {
-                let named = nodes.as_ref().map_or(Ok(anyone), |n| self.nodes_as_bits(n))?;
+                // `nodes` of `[faults]` names nodes that fail one by one. It is no group, and no list of targets.
+                let is_apart = kind.is_of_group() || kind == FaultKind::RefusedMigrate;
+                let usual = if is_apart {
+                    (0..self.nodes.len().min(super::MAX_NODES)).map(|node| 1 << node).sum()
+                } else {
+                    anyone
+                };
+                let named = nodes.as_ref().map_or(Ok(usual), |n| self.nodes_as_bits(n))?;
+                if kind.is_of_group() && spec.times > 0 {
+                    return self.account_of_group(kind, named);
+                }
                 Ok(Account { kind, nodes: named, links: 0 })
             }
         }

@@ -3,8 +3,7 @@
 //!
 //! A new kind needs a row here, its steps in a file of `world/events`, and their call in
 //! `world/events/faults.rs`. A live replay refuses its steps until `world/story/deeds.rs` says how
-//! real nodes take them. The fields of [`Faults`] are released, so the budget of a new kind belongs
-//! in [`DirectiveSpec`](super::DirectiveSpec), and its row below `[directives]`.
+//! real nodes take them.
 
 use serde::{Deserialize, Serialize};
 
@@ -13,11 +12,7 @@ use crate::protocol::command::{Command, SetSlot};
 
 /// Defines [`Faults`] and [`FaultKind`] from the rows of the table.
 macro_rules! kinds {
-    (
-        $($(#[doc = $doc:literal])* $key:ident: $kind:ident = $row:expr;)*
-        [directives]
-        $($later_key:ident: $later:ident = $later_row:expr;)*
-    ) => {
+    ($($(#[doc = $doc:literal])* $key:ident: $kind:ident = $row:expr;)*) => {
         /// Fault budgets. Each says how often one kind of fault may happen. A budget is a number, or a
         /// table that also says where the fault may happen (see `times`), or a list of such tables.
         #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -32,38 +27,21 @@ macro_rules! kinds {
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         pub(crate) enum FaultKind {
             $($kind,)*
-            $($later,)*
         }
 
         impl FaultKind {
-            /// The kinds whose budgets are in `[faults]`.
             pub(crate) const ALL: &[Self] = &[$(Self::$kind,)*];
-            /// The kinds whose budgets are in `[[directives]]`.
-            pub(crate) const OF_DIRECTIVES: &[Self] = &[$(Self::$later,)*];
-        }
-
-        impl super::DirectiveSpec {
-            /// Returns how often this table allows one kind of fault.
-            pub(crate) fn budget(&self, kind: FaultKind) -> u8 {
-                match kind {
-                    $(FaultKind::$later => self.$later_key.unwrap_or(0),)*
-                    _ => 0,
-                }
-            }
         }
 
         static TABLE: &[Row] = &[
             $(Row { key: stringify!($key), text: &[$($doc,)*], ..$row },)*
-            $(Row { key: stringify!($later_key), ..$later_row },)*
         ];
 
         impl Faults {
             /// Returns the budgets of one kind.
             pub(crate) fn of(&self, kind: FaultKind) -> &Budgets {
-                static NONE: Budgets = Budgets(Vec::new());
                 match kind {
                     $(FaultKind::$kind => &self.$key,)*
-                    $(FaultKind::$later => &NONE,)*
                 }
             }
         }
@@ -261,16 +239,22 @@ kinds! {
         .wants(Scenario::has_jobs, "an atomic migration")
         .not_tried(Scenario::has_handovers, "a call of a hand-over that arrives after its sender has gone on");
 
-    [directives]
-
+    /// Targets that refuse the key of a MIGRATE, as a node at its `maxmemory` does. The source keeps the
+    /// key, and the operator gets an error. Only the budget's own `nodes` limits the targets.
     refused_migrates: RefusedMigrate = of_nodes("MIGRATE refused", "MIGRATEs refused")
         .steps(&["{node} is out of memory, and refuses the key from {peer}"]);
 
+    /// Partitions that cut the `nodes` of the budget off from all others. Each holds back the bus,
+    /// replication and MIGRATE in both directions, and heals in the end. Clients and operators reach both
+    /// sides.
     partitions: Partition = of_nodes("partition", "partitions")
         .steps(&["a partition cuts {group} off from the other nodes", "the partition around {group} heals"])
         .causes(Suspicion::OfEachOther)
         .wants(|s| !s.options.known_failures && !s.options.fail_bits, "no `known_failures` and no `fail_bits`");
 
+    /// Like `partitions`, but the partition never heals. It shows what each side does meanwhile.
+    /// Properties at rest then judge the side with a majority of the masters, and count the other nodes as
+    /// failed. If no side has a majority, they judge each side.
     permanent_partitions: PermanentPartition = of_nodes("permanent partition", "permanent partitions")
         .steps(&["a permanent partition cuts {group} off from the other nodes"])
         .causes(Suspicion::OfEachOther)
@@ -279,10 +263,13 @@ kinds! {
             "no `known_failures`, `fail_bits` or `pauses_below_timeout`",
         );
 
+    /// Power failures of all `nodes` of the budget in the same step, because they share a host. Each
+    /// restarts with what it had made durable with fsync.
     host_crashes: HostCrash = of_nodes("crash of a host", "crashes of hosts")
         .steps(&["the host of {group} loses power"])
         .ends_node(End::Restarts);
 
+    /// Permanent failures of all `nodes` of the budget in the same step, because they share a host.
     host_failures: HostFailure = of_nodes("permanent failure of a host", "permanent failures of hosts")
         .steps(&["the host of {group} fails permanently"])
         .ends_node(End::ForGood);

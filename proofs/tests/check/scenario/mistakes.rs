@@ -181,12 +181,7 @@ fn a_wrong_header_is_explained() {
 fn a_key_of_another_name_is_found() {
     answered("epoch = 2", "epoch = 2\nrole = \"replica\"", 14, "did you mean \"replica_of\"?");
     answered("epoch = 2", "epoch = 2\nmaster = \"A\"", 14, "did you mean \"replica_of\"?");
-    answered(
-        "[expect]",
-        "[faults]\npartitions = 1\n[expect]",
-        22,
-        "[[directives]]\nnodes = [\"A\"]\npartitions = 1",
-    );
+    answered("[expect]", "[faults]\npartitions = 1\n[expect]", 22, "{ times = 1, nodes = [\"A\"] }");
     let budget = "[faults]\ncrashes = { times = 1, node = \"A\" }\n[expect]";
     answered("[expect]", budget, 22, "(did you mean \"nodes\"?)\n");
 }
