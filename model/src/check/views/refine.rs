@@ -10,10 +10,10 @@ use super::state::Entry;
 use super::worlds::ViewWorld;
 use crate::check::spec::{Bits, Part, Stepper};
 use crate::migration::JobInput;
-use crate::paxos::ROUND;
 use crate::state::NodeState;
 use crate::types::id::NodeId;
 use crate::views::{self, View, Vote};
+use crate::vocabulary::ballot::ROUND;
 
 /// The specification with enough elements for a world.
 pub(super) struct Refinement {
@@ -217,7 +217,8 @@ impl Run<'_> {
         self.refine(n, |actor| {
             let (old, new) = before.vote_about(shard).zip(after.vote_about(shard)).ok_or("it has no view")?;
             let place = old.view.voters().iter().position(|id| *id == before.me()).unwrap_or(0) as u64;
-            let stands = matches!(given, Given::Job(JobInput::View(views::Input::Stand(..))));
+            let stands =
+                matches!(given, Given::Input(crate::Input::Job(JobInput::View(views::Input::Stand(..)))));
             actor.change_vote(old, new, stands.then_some((old.promised / ROUND + 1) * ROUND + place))
         });
     }

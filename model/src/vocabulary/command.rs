@@ -54,6 +54,8 @@ pub enum Command {
     SaveConfig,
     /// `FAILOVER [FORCE|TAKEOVER]`.
     Failover(Failover),
+    /// Valkey's REPLICATE NO ONE. A node refuses it unless it has the switch `replicate_no_one`.
+    ReplicateNoOne,
 }
 
 /// How a replica is to replace its master.
@@ -107,16 +109,7 @@ pub enum CommandError {
     Text(String),
 }
 
-/// Stands for `NO ONE` in [`Command::Replicate`], because the released type has no variant for it. It is a
-/// valid name, so [`Command::parse`] never returns it as an `Err`.
-pub(crate) const NO_ONE: &str = "noone00000000000000000000000000000000000";
-
 impl Command {
-    /// Returns Valkey's `REPLICATE NO ONE`. A node refuses it unless it has the switch `replicate_no_one`.
-    pub fn replicate_no_one() -> Self {
-        Self::Replicate(Err(NO_ONE.into()))
-    }
-
     /// Reads the arguments after `CLUSTER`. The numbers of arguments and the error texts are those
     /// of Redis 7.0.
     ///
@@ -212,7 +205,7 @@ impl Command {
 }
 
 /// Reads a slot from an argument. It must be a decimal number in range.
-pub fn parse_slot(arg: &[u8]) -> Result<Slot, CommandError> {
+pub(crate) fn parse_slot(arg: &[u8]) -> Result<Slot, CommandError> {
     integer(arg)
         .and_then(|n| u16::try_from(n).ok())
         .and_then(|n| Slot::try_from(n).ok())
@@ -304,7 +297,7 @@ fn too_many(name: &[u8]) -> String {
 
 /// Reads a decimal integer of 64 bits like Redis (`string2ll`): no sign but `-`, no leading zeros,
 /// no spaces.
-pub fn integer(arg: &[u8]) -> Option<i64> {
+pub(crate) fn integer(arg: &[u8]) -> Option<i64> {
     let digits = arg.strip_prefix(b"-").unwrap_or(arg);
     let canonical = match digits {
         [b'0'] => arg.len() == 1,
