@@ -604,7 +604,7 @@ mod tests {
     use std::collections::BTreeSet;
     use std::path::{Path, PathBuf};
 
-    use slotproof_model::check::scenario::PROPERTIES as JUDGED;
+    use slotproof_model::check::scenario::basic_properties;
 
     use super::*;
 
@@ -657,7 +657,7 @@ mod tests {
             assert_ne!(property_in_words(e.id), e.id, "each property has a short meaning");
             // `[expect]` cannot name S20. `proofs/tests/handover.rs` shows that worlds judge it.
             // `proofs/tests/faults.rs` shows that for the properties of reads.
-            let is_listed = JUDGED.contains(&e.id) || ["S20", "S21", "S22"].contains(&e.id);
+            let is_listed = basic_properties().any(|it| it == e.id) || ["S20", "S21", "S22"].contains(&e.id);
             assert!(is_listed || is_judged_if_named(e.id), "{} is judged", e.id);
         }
         for e in entries(HAZARDS) {

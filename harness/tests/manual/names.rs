@@ -6,7 +6,6 @@ mod paths {
     use slotproof::manager::{SavedViews, is_doubt};
     use slotproof::planner::{SavedCluster, report, report_for, report_with};
     use slotproof::report::picture::diagram;
-    use slotproof_model::check::scenario::PROPERTIES;
     use slotproof_model::check::simulate;
     use slotproof_model::migrate::{AfterReply, Request, Transfer};
     use slotproof_model::migration::{JobCommand, JobInput, Stage};

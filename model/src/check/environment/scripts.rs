@@ -1,11 +1,9 @@
 //! What the scripts of an operator mean: when a line can be executed, and where the operator goes
 //! after it, after a refusal and after its death. A MOVE sends one [`Migrate`] for each key.
 
-use std::collections::BTreeSet;
-
 use super::clients::{Serving, WRITE};
 use super::host::Keys;
-use crate::check::scenario::{OperatorSpec, Refusal, Scenario, ScenarioError, ScriptStep};
+use crate::check::scenario::{MoveKind, OperatorSpec, Refusal, Scenario, ScenarioError, ScriptStep};
 use crate::config::Config;
 use crate::migrate::{AfterFailure, AfterReply, Failure, SourceClaim, Transfer};
 use crate::route::{RequestKind, Route};
@@ -70,10 +68,6 @@ pub(crate) enum Turn {
 pub(crate) struct Scripts {
     /// The scripts, one behind the other. `None` ends each of them.
     pub(crate) lines: Vec<Option<ScriptStep>>,
-    /// The waits with `settle`, and the moves with JOURNAL.
-    pub(crate) guarded: BTreeSet<usize>,
-    /// The lines with DROP.
-    pub(crate) drops: BTreeSet<usize>,
     goes_on: bool,
     /// Where the scripts of `resume` begin.
     resumes: Vec<usize>,
@@ -84,18 +78,23 @@ pub(crate) struct Scripts {
 impl Scripts {
     pub(crate) fn read(scenario: &Scenario, spec: &OperatorSpec) -> Result<Self, ScenarioError> {
         let (mut lines, mut starts) = (Vec::new(), Vec::new());
-        let (mut guarded, mut drops) = (BTreeSet::new(), BTreeSet::new());
         for script in [&spec.script].into_iter().chain(&spec.resume).chain(&spec.recover) {
             starts.push(lines.len());
-            for (step, text) in scenario.script(script)?.into_iter().zip(script) {
-                guarded.extend(step.is_guarded(text).then_some(lines.len()));
-                drops.extend(step.drops(text).then_some(lines.len()));
-                lines.push(Some(step));
-            }
+            lines.extend(scenario.script(script)?.into_iter().map(Some));
             lines.push(None);
         }
         let recoveries = starts.split_off(1 + spec.resume.len());
-        Ok(Self { lines, guarded, drops, goes_on: spec.goes_on, resumes: starts.split_off(1), recoveries })
+        Ok(Self { lines, goes_on: spec.goes_on, resumes: starts.split_off(1), recoveries })
+    }
+
+    /// Returns the steps of all its scripts.
+    pub(crate) fn steps(&self) -> impl Iterator<Item = &ScriptStep> {
+        self.lines.iter().flatten()
+    }
+
+    /// Whether the step at this line is a `Move` of this kind.
+    pub(crate) fn moves_at(&self, line: usize, kind: MoveKind) -> bool {
+        self.lines[line].as_ref().is_some_and(|step| step.moves(kind))
     }
 
     /// Returns the place of an operator that comes to a line. At the end of a script it is done.
@@ -138,7 +137,7 @@ pub(crate) trait Operating<K: Keys>: Serving<K> {
         let is_loading = |at| self.has_histories(s) && self.data(s, at).is_loading();
         let can_send = |at| self.takes_writes(s, at) && may_migrate(held(at));
         match *line {
-            Some(ScriptStep::Wait(ref condition)) if self.is_so(s, condition) => Turn::WaitIsOver,
+            Some(ScriptStep::Wait { ref condition, .. }) if self.is_so(s, condition) => Turn::WaitIsOver,
             Some(ScriptStep::Command { at, .. }) if self.answers(s, at) && !is_loading(at) => {
                 Turn::Command(at)
             }

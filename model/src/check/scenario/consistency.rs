@@ -98,7 +98,7 @@ impl Scenario {
                 return wrong("`script` is empty, so the operator would do nothing".into());
             }
             for script in &operator.recover {
-                if !matches!(self.script(script)?.first(), Some(ScriptStep::Wait(_))) {
+                if !matches!(self.script(script)?.first(), Some(ScriptStep::Wait { .. })) {
                     return wrong("each script of `recover` begins with `wait CONDITION`".into());
                 }
             }

@@ -115,7 +115,7 @@ impl Faults {
     }
 
     /// Returns the kinds of faults that may happen.
-    pub(crate) fn given(&self) -> impl Iterator<Item = FaultKind> {
+    fn given(&self) -> impl Iterator<Item = FaultKind> {
         self.kinds().filter(|(_, budgets)| !budgets.is_empty()).map(|(kind, _)| kind)
     }
 

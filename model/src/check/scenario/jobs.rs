@@ -15,7 +15,7 @@ pub(super) const JOB_COMMANDS: [(&str, &str); 3] = [
 
 impl ScriptStep {
     /// Whether the step starts or cancels an atomic migration.
-    pub fn is_job_command(&self) -> bool {
+    pub(crate) fn is_job_command(&self) -> bool {
         matches!(self, Self::Command { input: Input::Job(_), .. })
     }
 }
@@ -142,7 +142,7 @@ impl Scenario {
             {
                 "`migration_writes = 1` in [options] beside [streams], which has the budget `writes`"
             }
-            true if self.faults.given().any(|kind| kind == FaultKind::TakenAddress) => "no `taken_addresses`",
+            true if self.given_faults().any(|kind| kind == FaultKind::TakenAddress) => "no `taken_addresses`",
             true if self.changes_addresses() => "no `START NEW-ADDRESS`",
             true if self.nodes.iter().flat_map(|node| &node.believes).any(|it| it.address_of.is_some()) => {
                 "no `address_of`"

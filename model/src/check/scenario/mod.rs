@@ -33,6 +33,7 @@ use serde::{Deserialize, Serialize};
 use super::questions::{NeverSpec, ReachSpec};
 use crate::mutation::Mutation;
 use crate::rules::Rules;
+use crate::types::id::{NODE_ID_LEN, NodeId};
 
 pub use assumptions::Assumption;
 pub(crate) use bounds::MESSAGE_MILLIS;
@@ -52,8 +53,7 @@ pub use kinds::Faults;
 pub(crate) use kinds::{End, FaultKind, Incident, Suspicion};
 pub use node::{Belief, DiskSpec, ElectionSpec, FailoverPart, NodeSpec};
 pub use options::Options;
-pub(crate) use script::ProcessCommand;
-pub use script::{Refusal, ScriptStep};
+pub(crate) use script::{MoveKind, ProcessCommand, Refusal, ScriptStep};
 pub use streams::{DataFiles, StreamSpec};
 
 /// The built-in scenarios, ordered by family and name: the name and the text of each. `build.rs`
@@ -316,8 +316,13 @@ pub(crate) fn address_of(position: usize) -> (String, u16) {
     (format!("10.0.0.{}", position + 1), 7000)
 }
 
-/// The names of the properties that a world can judge, up to S19 and L8. [`MEANINGS`](super::meanings::MEANINGS) has all.
-pub const PROPERTIES: [&str; 28] = [
-    "S1", "S2", "S3", "S4", "S5", "S6", "S6m", "S7", "S8", "S9", "S10", "S11", "S12", "S13", "S14", "S15",
-    "S16", "S17", "S18", "S19", "L1", "L2", "L3", "L4", "L5", "L6", "L7", "L8",
-];
+/// Returns the protocol name of the node at a position. Names have the order of the positions.
+pub(crate) fn node_id(position: usize) -> NodeId {
+    let mut name = [b'0'; NODE_ID_LEN];
+    let mut rest = position;
+    for digit in name.iter_mut().rev() {
+        *digit += (rest % 10) as u8;
+        rest /= 10;
+    }
+    NodeId::parse(&name).expect("forty digits")
+}

@@ -2,7 +2,7 @@
 //! error does not look like a refusal by a node.
 
 use super::jobs::JOB_COMMANDS;
-use super::{Scenario, ScenarioError, address_of, nearest};
+use super::{Scenario, ScenarioError, address_of, nearest, node_id};
 use crate::check::questions::Condition;
 use crate::input::{Dice, Input};
 use crate::types::id::NodeId;
@@ -32,20 +32,22 @@ use crate::vocabulary::command::{Command, CommandError, SetSlot, SlotList};
 /// - `A -> B: MOVE 0 1 ATOMIC` moves the slots 0 and 1 with the atomic migration that the rules of
 ///   the nodes have, and `A -> B: CANCEL` cancels it. Both are refused if the rules have none.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ScriptStep {
-    /// A CLUSTER command, PUBLISH, STOP, SHUTDOWN or START.
+pub(crate) enum ScriptStep {
+    /// A CLUSTER command or PUBLISH.
     Command {
         /// The position of the node that gets the command.
         at: usize,
-        /// The input that the node receives. It is a placeholder for STOP, SHUTDOWN and START.
+        /// The input that the node receives.
         input: Input,
         /// The command as the script has it.
         text: String,
         /// What the operator does if the node refuses the command.
         refusal: Refusal,
     },
-    /// Waits until a condition holds.
-    Wait(Condition),
+    /// STOP, SHUTDOWN or START of the node at this position.
+    Process { at: usize, command: ProcessCommand },
+    /// Waits until a condition holds. With `settles`, no message may be under way either.
+    Wait { condition: Condition, settles: bool },
     /// Moves the keys of a slot.
     Move {
         /// The position of the source.
@@ -56,9 +58,20 @@ pub enum ScriptStep {
         slot: u16,
         /// Whether MIGRATE has the option REPLACE.
         replace: bool,
+        kind: MoveKind,
         /// What the operator does if the source or the target refuses.
         refusal: Refusal,
     },
+}
+
+/// What a line with two nodes does to the keys of a slot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum MoveKind {
+    Plain,
+    /// The operator keeps each key until the replicas of the target have it.
+    Journal,
+    /// The operator deletes old copies of keys that have moved.
+    Drop,
 }
 
 /// What a script does to the process of a node.
@@ -87,25 +100,13 @@ impl ProcessCommand {
 }
 
 impl ScriptStep {
-    /// Returns the node and the command of a line with STOP, SHUTDOWN or START.
-    pub(crate) fn process_command(&self) -> Option<(usize, ProcessCommand)> {
-        let Self::Command { at, text, .. } = self else { return None };
-        PROCESS_COMMANDS.iter().find(|(words, _)| words == text).map(|(_, command)| (*at, *command))
+    /// Whether the step is a `Move` of this kind.
+    pub(crate) fn moves(&self, wanted: MoveKind) -> bool {
+        matches!(self, Self::Move { kind, .. } if *kind == wanted)
     }
 
-    /// Whether this step was read from a `line` with `settle` or JOURNAL. The released type cannot hold that.
-    pub(crate) fn is_guarded(&self, line: &str) -> bool {
-        match self {
-            Self::Wait(_) => line.trim().starts_with(SETTLE),
-            Self::Move { .. } => line.split_whitespace().next_back().is_some_and(is_journal),
-            Self::Command { .. } => false,
-        }
-    }
-
-    /// Whether this step was read from a `line` with DROP.
-    pub(crate) fn drops(&self, line: &str) -> bool {
-        matches!(self, Self::Move { .. })
-            && line.split_once(':').is_some_and(|(_, what)| what.split_whitespace().any(is_drop))
+    pub(crate) fn settles(&self) -> bool {
+        matches!(self, Self::Wait { settles: true, .. })
     }
 
     /// Whether the step is CLUSTER FORGET.
@@ -121,7 +122,7 @@ impl ScriptStep {
 
 /// What an operator does if a node refuses a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Refusal {
+pub(crate) enum Refusal {
     /// The operator stops.
     Stops,
     /// The operator goes on with the next step.
@@ -183,7 +184,7 @@ fn is_drop(word: &str) -> bool {
 
 impl Scenario {
     /// Reads the lines of a script.
-    pub fn script(&self, lines: &[String]) -> Result<Vec<ScriptStep>, ScenarioError> {
+    pub(crate) fn script(&self, lines: &[String]) -> Result<Vec<ScriptStep>, ScenarioError> {
         let located =
             |line: &String, ScenarioError(why)| ScenarioError(format!("script line {line:?}: {why}"));
         lines.iter().map(|line| self.script_step(line).map_err(|e| located(line, e))).collect()
@@ -205,8 +206,10 @@ impl Scenario {
 
     /// Returns the nodes to which some script gives this command, as bits.
     pub(crate) fn nodes_told_to(&self, command: ProcessCommand) -> u8 {
-        let given = self.all_steps().filter_map(|step| step.process_command());
-        given.filter(|(_, it)| it.is(command)).fold(0, |bits, (node, _)| bits | 1 << node)
+        self.all_steps().fold(0, |bits, step| match step {
+            ScriptStep::Process { at, command: given } if given.is(command) => bits | 1 << at,
+            _ => bits,
+        })
     }
 
     /// Whether a script lets a node start at a new address.
@@ -247,7 +250,7 @@ impl Scenario {
         if let Some(condition) = self.awaited(line) {
             let condition = Condition::read(self, condition.trim())?;
             condition.is_sound_in(self)?;
-            return Ok(ScriptStep::Wait(condition));
+            return Ok(ScriptStep::Wait { condition, settles: self.settled(line).is_some() });
         }
         let Some((to, what)) = line.split_once(':') else {
             return wrong(format!(
@@ -301,11 +304,11 @@ impl Scenario {
         };
         if [STOP, SHUTDOWN, START].contains(&word.as_str()) {
             let text = words.join(" ").to_ascii_uppercase();
-            if PROCESS_COMMANDS.iter().all(|(words, _)| *words != text) {
+            let Some(&(_, command)) = PROCESS_COMMANDS.iter().find(|(words, _)| *words == text) else {
                 let end = if word == START { "" } else { ", without arguments" };
                 return wrong(format!("it reads {form}{end}"));
-            }
-            return Ok(ScriptStep::Command { at, input: Input::BeforeSleep, text, refusal });
+            };
+            return Ok(ScriptStep::Process { at, command });
         }
         let text = what.to_string();
         if word == PUBLISH {
@@ -344,12 +347,15 @@ impl Scenario {
         if let Some(step) = self.portable_job_step((from, to), words, refusal) {
             return step;
         }
-        let words = match words.split_last() {
+        let (words, kind) = match words.split_last() {
             Some((last, _)) if is_journal(last) && self.streams.is_some() => {
                 return Err(ScenarioError("JOURNAL is for worlds without [streams]".into()));
             }
-            Some((last, words @ [first, ..])) if is_journal(last) && !is_drop(first) => words,
-            _ => words,
+            Some((last, words @ [first, ..])) if is_journal(last) && !is_drop(first) => {
+                (words, MoveKind::Journal)
+            }
+            _ if words.first().is_some_and(|word| is_drop(word)) => (words, MoveKind::Drop),
+            _ => (words, MoveKind::Plain),
         };
         let (slot, replace) = match words {
             [word, rest @ ..] if is_drop(word) => match rest {
@@ -374,7 +380,7 @@ impl Scenario {
         if from == to {
             return Err(ScenarioError("it moves keys from a node to itself".into()));
         }
-        Ok(ScriptStep::Move { from, to, slot, replace, refusal })
+        Ok(ScriptStep::Move { from, to, slot, replace, kind, refusal })
     }
 
     /// Returns the words of a command as a node reads them. Names of nodes are replaced by their
@@ -402,7 +408,7 @@ impl Scenario {
 
     /// Returns the name that a node of this world has in the protocol.
     pub(super) fn id_of(&self, name: &str) -> Result<NodeId, ScenarioError> {
-        self.position(name).map(crate::check::world::node_id)
+        self.position(name).map(node_id)
     }
 
     /// Refuses a command whose arguments are wrong. [`Command::parse`] accepts some of these,
@@ -416,9 +422,8 @@ impl Scenario {
             Command::BadSetSlot(_) => Err(ScenarioError(format!("it reads {SETSLOT}"))),
             Command::SetSlot { slots, action } => {
                 slots.iter().try_for_each(|slot| self.slot((*slot).into()))?;
-                let is_itself = |node: &Result<NodeId, Box<str>>| {
-                    node.as_ref().is_ok_and(|id| *id == crate::check::world::node_id(at))
-                };
+                let is_itself =
+                    |node: &Result<NodeId, Box<str>>| node.as_ref().is_ok_and(|id| *id == node_id(at));
                 match action {
                     SetSlot::Migrating(node) | SetSlot::Importing(node) if is_itself(node) => {
                         let why = "it names the node itself: IMPORTING is followed by the source, and MIGRATING by the target";

@@ -12,7 +12,7 @@ use crate::check::world::World;
 use crate::check::world::reduce::symmetry::Symmetry;
 use crate::check::world::state::Rest;
 use crate::check::world::store::messages::{Messages, What};
-use crate::check::world::store::successors::{MESSAGES, REST};
+use crate::check::world::store::parts::{MESSAGES, REST};
 use crate::check::world::store::tables::{Content, Kind, Renumber};
 use crate::types::id::mix64;
 
@@ -56,7 +56,7 @@ impl World {
         if resources.mesh.is_some() {
             self.world_digest()?;
         }
-        if resources.storage.checkpoint.is_some() && self.has_own_rule() {
+        if resources.storage.checkpoint.is_some() && self.own.has_rule() {
             return Err(io::Error::other("a world with a rule of another crate has no checkpoints"));
         }
         Ok(self.identity())
@@ -190,7 +190,7 @@ impl Travels for World {
     const KEEPS_REPRESENTATIVES: bool = true;
 
     fn world_digest(&self) -> io::Result<u64> {
-        if self.is_extended() {
+        if !self.own.is_empty() {
             return Err(io::Error::other("a world with an extension can be explored only by one process"));
         }
         // A schedule ranks nodes by their places, and each process gives them other places.

@@ -5,7 +5,7 @@ use super::run::Run;
 use super::settings::Settings;
 use super::setup::Setup;
 use crate::check::random::Random;
-use crate::check::scenario::{Refusal, ScriptStep};
+use crate::check::scenario::{MoveKind, Refusal, ScriptStep};
 use crate::input::{Dice, Input};
 use crate::migration::{Export, JobCommand, JobInput};
 use crate::recipe::{self, Epochs, SlotMove, Wait};
@@ -103,8 +103,14 @@ fn add_moves(operator: &mut Operator, setup: &Setup, (from, to): (usize, usize),
                 operator.sends(position(at), input, words);
             }
             recipe::Step::MoveKeys { .. } | recipe::Step::GatherKeys { .. } => {
-                let line =
-                    |slot| ScriptStep::Move { from, to, slot, replace: false, refusal: Refusal::Stops };
+                let line = |slot| ScriptStep::Move {
+                    from,
+                    to,
+                    slot,
+                    replace: false,
+                    kind: MoveKind::Plain,
+                    refusal: Refusal::Stops,
+                };
                 operator.scripts.lines.extend(slots.iter().map(|slot| Some(line((*slot).into()))));
             }
             recipe::Step::Wait(Wait::Replica(master)) => operator.awaits(Gate::Replicated(position(master))),

@@ -10,7 +10,7 @@ use super::settings::{MAX_NODES, MAX_TABLE_BYTES, SimulationError, within};
 use crate::check::environment::scripts::Scripts;
 use crate::check::properties::KeyView;
 use crate::check::questions::{Asks, Question};
-use crate::check::scenario::{Expect, ProcessCommand, Scenario};
+use crate::check::scenario::{Expect, MoveKind, ProcessCommand, Scenario, ScriptStep};
 use crate::check::world::World;
 use crate::compact::{Gather, sort_by_key};
 use crate::config::{Config, NoKeys};
@@ -283,7 +283,9 @@ impl Setup {
         if scenario.nodes_told_to(ProcessCommand::Stop) != 0 {
             return Err(SimulationError("a simulated operator knows neither STOP nor START".into()));
         }
-        if world.scripts.iter().any(|scripts| !scripts.guarded.is_empty() || !scripts.drops.is_empty()) {
+        let is_unknown =
+            |step: &ScriptStep| step.settles() || step.moves(MoveKind::Journal) || step.moves(MoveKind::Drop);
+        if world.scripts.iter().any(|scripts| scripts.steps().any(is_unknown)) {
             return Err(SimulationError(
                 "a simulated operator knows neither `settle`, JOURNAL nor DROP".into(),
             ));

@@ -7,18 +7,18 @@ mod streams;
 
 use std::collections::BTreeSet;
 
+use super::World;
 use super::events::epoch_waits::may_ask_epochs;
 use super::reduce::symmetry::Symmetry;
 use super::shell::{ALL_DATA, In};
 use super::state::{Cell, Label, Life, OperatorCell, Rest, Shape, WorldState};
 use super::store::contents::Contents;
 use super::store::nodes_conf::NodesConf;
-use super::verdict::tried::Tried;
-use super::{World, node_id};
+use super::tried::Tried;
 use crate::check::environment::scripts::Scripts;
 use crate::check::scenario::{
     FailoverPart, FaultKind, Initially, MAX_BUDGETS, NodeSpec, ProcessCommand, Scenario, ScenarioError,
-    ScriptStep, address_of,
+    ScriptStep, address_of, node_id,
 };
 use crate::config::{Config, NoKeys};
 use crate::effect::Effects;

@@ -5,7 +5,7 @@
 //! These techniques keep the number of states small, and the results exact:
 //! - **Parked headers.** No step sends a heartbeat. Instead, one step delivers the sender's
 //!   *current* header, if no message is on the link. Only a stale header can wait on a link. The
-//!   scenario limits their number with `stale_headers` (`links.rs`).
+//!   scenario limits their number with `stale_headers` (`events/links.rs`).
 //! - **Interned contents, remembered steps** (`contents.rs`). A state consists of numbers.
 //! - **Labels instead of values** (`clients.rs`). A copy of a key is the last acknowledged value,
 //!   an older one, or one that was written at a node that was not legitimate.
@@ -13,9 +13,14 @@
 //! No rule of the protocol is written here: clients route with [`crate::RouteTable::route`], and
 //! MIGRATE decides with [`crate::migrate::Transfer`].
 
+mod acted;
+mod ballots;
+mod cluster;
+mod describe;
 mod events;
 mod extension;
 mod init;
+pub(super) mod links;
 mod names;
 pub(super) mod reduce;
 pub(super) mod sample;
@@ -23,7 +28,10 @@ pub(super) mod shell;
 pub(super) mod state;
 pub(super) mod store;
 mod story;
+mod successors;
+mod tried;
 mod verdict;
+mod violations;
 
 use std::cell::RefCell;
 use std::panic::{RefUnwindSafe, UnwindSafe};
@@ -32,35 +40,36 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use stateright::{Model, Property};
 
-use super::explore::{Explorable, Interner, Mix, Pair, Parts, Path, StepKind, Successor, Taken, Visit};
+use super::explore::{Explorable, Interner, Mix, Pair, Parts, StepKind, Successor, Taken, Visit};
 use super::questions::Question;
 use super::scenario::{
     Account, Client, FaultKind, Incident, MAX_BUDGETS, MAX_NODES, ProcessCommand, Scenario, ScenarioError,
 };
 
+pub use describe::Arrow;
+pub use describe::data_deeds::{DataDeed, StreamProgress};
+pub use describe::deeds::{Deed, Letter};
+pub use describe::facts::{Change, Fact, Scene, Topic};
+pub use describe::job_deeds::{JobConnection, JobDeed, JobItem, ReplicaEntry};
 pub(super) use events::calls::FirstNews;
-pub(super) use events::links::{is_reply, link, source, target};
 pub(super) use events::queries::Answer;
-pub(super) use events::sections::Section;
+pub(super) use events::sink::{Events, Happening, Hop, Sink};
 pub use extension::{ClusterStep, Extension, Reads};
-pub(crate) use shell::node_id;
+use links::target;
 use shell::{In, Outcome, Pick, Sent};
 pub use state::WorldState;
 use state::{Life, OperatorPhase, Shape};
 use store::contents::Contents;
 use store::edit::{Bound, Next, Only, Removal};
-use store::successors::{Events, Hop, Memory};
-pub use story::data_deeds::{DataDeed, StreamProgress};
-pub use story::deeds::{Deed, Letter};
-pub use story::facts::{Change, Fact, Scene, Topic};
-pub use story::job_deeds::{JobConnection, JobDeed, JobItem, ReplicaEntry};
 pub use story::sequence::{Channel, Interaction, Participant, SentAt, Sequence, Transmission};
-pub use story::{Arrow, Event, LEGEND, Story};
+pub use story::{Event, LEGEND, Story};
+use successors::Memory;
+pub(super) use successors::sections::Section;
 pub use verdict::findings::Findings;
 pub use verdict::for_stateright::COMPLETE;
-pub use verdict::judge::judge_nodes;
 pub use verdict::judged::{Judged, Standing};
 pub use verdict::unasked::ReadResult;
+pub use violations::judge_nodes;
 
 /// A scenario, ready to be explored.
 pub struct World {
@@ -89,11 +98,11 @@ pub struct World {
     excuses: bool,
     questions: Vec<Question>,
     pub(super) initial: Vec<WorldState>,
-    pub(super) tried: verdict::tried::Tried,
+    pub(super) tried: tried::Tried,
     /// Steps whose description contains one of these texts are not taken.
     pub(super) left_out: Vec<String>,
     /// The rule and the properties of another crate.
-    own: extension::Own,
+    pub(super) own: extension::Own,
     for_stateright: verdict::for_stateright::ForStateright,
     /// The greatest number of states that a story searches for an end without violation.
     pub(super) max_searched: usize,
@@ -347,28 +356,6 @@ impl World {
     /// Returns whether the node at a position runs.
     pub fn is_up(&self, state: &WorldState, node: usize) -> bool {
         state.nodes[node].life == Life::Up
-    }
-
-    pub(super) fn is_extended(&self) -> bool {
-        !self.own.is_empty()
-    }
-
-    pub(super) fn has_own_rule(&self) -> bool {
-        self.own.has_rule()
-    }
-
-    /// Whether a property of another crate judges each step.
-    pub(super) fn judges_each_step(&self) -> bool {
-        self.own.judges_steps()
-    }
-
-    pub(super) fn step_that_decides(
-        &self,
-        name: &str,
-        path: &Path<Self>,
-        may_recover: &dyn Fn(&WorldState) -> bool,
-    ) -> Option<usize> {
-        self.deciding_step(name, path, may_recover)
     }
 
     pub(super) fn expand(&self, s: &WorldState) -> Expansion {

@@ -1,7 +1,9 @@
 //! The names that a scenario gives its nodes and keys, for steps, verdicts and stories.
 
 use super::World;
+use super::links::{source, target};
 use super::state::Rest;
+use crate::check::scenario::node_id;
 use crate::route::Route;
 
 impl World {
@@ -10,7 +12,7 @@ impl World {
     }
 
     pub(crate) fn named(&self, id: &crate::NodeId) -> String {
-        match (0..self.shape.nodes).find(|&i| crate::check::world::node_id(i) == *id) {
+        match (0..self.shape.nodes).find(|&i| node_id(i) == *id) {
             Some(i) => self.scenario.nodes[i].name.clone(),
             // The real name is not known yet. The node uses a placeholder.
             None => "a node in handshake".into(),
@@ -29,5 +31,10 @@ impl World {
             Route::Moved(_, to) => Some(format!("MOVED {}", self.named(&to))),
             other => self.contents.facts(s.nodes[usize::from(node)].state).routes.error_text(other, false),
         }
+    }
+
+    /// Returns the names of a link's sender and receiver.
+    pub(crate) fn ends(&self, link: u8) -> (&str, &str) {
+        (&self.scenario.nodes[source(link)].name, &self.scenario.nodes[target(link)].name)
     }
 }

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 pub(crate) use inputs::{ALL_DATA, In, Pick};
 pub(crate) use messages::{HeaderContent, Sent};
-pub(crate) use names::{by_ip, node_id, placeholder_number, position_of};
+pub(crate) use names::{by_ip, placeholder_number, position_of};
 pub(crate) use outcome::{
     BREAKS_PROMISE, OF_ELECTIONS, Outcome, S5_APPLIES, S10_APPLIES, S16_APPLIES, WRONG,
 };

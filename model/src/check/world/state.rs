@@ -9,10 +9,10 @@ use core::ops::{Deref, DerefMut};
 use super::super::scenario::{
     FaultKind, MAX_BUDGETS, MAX_CLIENTS, MAX_KEYS, MAX_NODES, MAX_OPERATORS, link_bit,
 };
+use super::ballots::Ballots;
 use super::store::edit::{Edit, Next};
 use super::store::few::Few;
 use super::store::messages::{Bytes, Messages, number};
-use super::verdict::ballots::Ballots;
 pub(crate) use crate::check::environment::scripts::OperatorPhase;
 
 /// A world at one moment.

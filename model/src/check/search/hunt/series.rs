@@ -107,9 +107,8 @@ impl Walks {
         let mut results = results_of(&walker.world, &run, open.iter().filter(is_decided).map(|it| it.name()));
         for story in results.iter_mut().filter_map(|it| it.story.as_mut()) {
             let Some(property) = open.iter().find(|it| it.name() == story.property) else { continue };
-            let deciding = walker
-                .world
-                .step_that_decides(property.name(), &run.path, &|it| self.may_recover(it, property));
+            let deciding =
+                walker.world.deciding_step(property.name(), &run.path, &|it| self.may_recover(it, property));
             story
                 .events
                 .iter_mut()

@@ -5,8 +5,7 @@ use std::collections::{HashMap, HashSet, VecDeque};
 
 use super::order::{Order, digest};
 use crate::check::explore::{Counterexample, Path, PathStep, Property, StepKind, Test};
-use crate::check::world::store::successors::Hop;
-use crate::check::world::{Doing, Move, Step, World, WorldState};
+use crate::check::world::{Doing, Hop, Move, Step, World, WorldState};
 
 /// A walk is taken to be in a loop after this number of steps that bring the nodes nothing new.
 pub(super) const IDLE_STEPS: usize = 40;

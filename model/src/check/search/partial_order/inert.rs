@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 use super::futures::{Futures, Local, Span};
 use crate::check::explore::{Mix, Table};
 use crate::check::world::World;
+use crate::check::world::links::{is_reply, link, source, target};
 use crate::check::world::shell::{In, Outcome};
 use crate::check::world::store::messages::{Item, What};
-use crate::check::world::{is_reply, link, source, target};
 
 /// A message under way, with the nodes at the ends of its link.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]

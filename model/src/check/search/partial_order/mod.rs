@@ -72,7 +72,7 @@ fn obstacle(world: &World) -> Option<&'static str> {
         (options.queues.is_some(), "`queues` counts the messages of a link"),
         (options.update_at_once, "`update_at_once` asks whether a link is busy"),
         (!world.left_out.is_empty(), "steps are left out"),
-        (world.judges_each_step(), "a property of another crate judges each step"),
+        (world.own.judges_steps(), "a property of another crate judges each step"),
     ];
     obstacles.into_iter().find_map(|(applies, why)| applies.then_some(why))
 }

@@ -9,12 +9,12 @@ use crate::check::explore::{Diversion, Interner, Mix, Pair, Parts};
 use crate::check::scenario::{FaultKind, link_bit};
 use crate::check::search::travel::{Read, Written};
 use crate::check::world::World;
+use crate::check::world::links::{link, source, target};
 use crate::check::world::state::{Rest, WorldState};
 use crate::check::world::store::memo::{Answers, Column};
 use crate::check::world::store::messages::{Item, Messages};
-use crate::check::world::store::successors::number_of_messages;
+use crate::check::world::store::parts::number_of_messages;
 use crate::check::world::store::tables::{Kind, Renumber};
-use crate::check::world::{link, source, target};
 
 /// What a pass has noted for its correction. Other processes and a resumed search need all of it.
 #[derive(serde::Serialize, serde::Deserialize)]

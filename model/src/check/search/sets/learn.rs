@@ -9,16 +9,12 @@ use super::parts::{Aspect, Change, Levels, MAX_LEVELS, NONE, Parts, SAME, core_o
 use super::relation::{Need, Variable};
 use super::search::{Purpose, Search};
 use crate::check::explore::{StepKind, Test};
-use crate::check::world::FirstNews;
-use crate::check::world::Section;
+use crate::check::world::links::{source, target};
 use crate::check::world::state::WorldState;
-use crate::check::world::store::direct::Event;
 use crate::check::world::store::edit::{Bound, Next, Only};
 use crate::check::world::store::messages::Messages;
 use crate::check::world::store::reads::Reading;
-use crate::check::world::store::successors::{Events, Sink};
-use crate::check::world::{Step, World};
-use crate::check::world::{source, target};
+use crate::check::world::{Events, FirstNews, Happening, Section, Sink, Step, World};
 
 /// Steps that are found together.
 #[derive(Clone, Copy, Debug)]
@@ -57,7 +53,7 @@ impl World {
     }
 
     fn own_link(node: usize) -> u8 {
-        crate::check::world::link(node, node, false)
+        crate::check::world::links::link(node, node, false)
     }
 
     /// Finds the steps of a group. Returns what it has read of the messages, with its level.
@@ -156,7 +152,7 @@ struct Place {
 
 /// A step of an example, before its edit is applied.
 struct Found {
-    event: Event,
+    event: Happening,
     bound: Result<(), Bound>,
     next: Next,
     /// The properties of steps that it violates.

@@ -107,7 +107,7 @@ impl World {
             (self.symmetry.is_some(), "`symmetric` lets nodes change places"),
             (self.scenario.options.queues.is_some(), "`queues` keeps each heartbeat"),
             (!self.left_out.is_empty(), "steps are left out"),
-            (self.judges_each_step(), "a property of another crate judges each step"),
+            (self.own.judges_steps(), "a property of another crate judges each step"),
         ];
         obstacles.into_iter().find_map(|(applies, why)| applies.then_some(why))
     }

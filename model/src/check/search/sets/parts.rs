@@ -9,13 +9,12 @@ use std::rc::Rc;
 use super::Map;
 use crate::check::explore::{Interner, Mix, Table};
 use crate::check::scenario::MAX_NODES;
-use crate::check::world::Answer;
-use crate::check::world::World;
+use crate::check::world::links::{source, target};
 use crate::check::world::state::{Cell, KeyCell, Label, Rest, Stage, TransferCell, WorldState};
 use crate::check::world::store::edit::Edit;
 use crate::check::world::store::messages::Messages;
 use crate::check::world::store::reads::{Outline, Query};
-use crate::check::world::{source, target};
+use crate::check::world::{Answer, World};
 
 /// Stands for no number.
 pub(super) const NONE: u32 = u32::MAX;

@@ -7,9 +7,9 @@
 use crate::check::properties::voters_among;
 use crate::check::scenario::FaultKind;
 use crate::check::world::World;
+use crate::check::world::events::sink::Events;
 use crate::check::world::state::{Life, Rest};
 use crate::check::world::store::edit::{Next, Only};
-use crate::check::world::store::successors::Events;
 use crate::protocol::election::Stage;
 use crate::protocol::manual_failover::ManualFailover;
 

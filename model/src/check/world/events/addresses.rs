@@ -6,9 +6,9 @@
 
 use crate::check::explore::StepKind;
 use crate::check::scenario::{FaultKind, Incident};
+use crate::check::world::events::sink::Events;
 use crate::check::world::shell::{HeaderContent, In};
 use crate::check::world::state::{Disk, Label, Life, Rest};
-use crate::check::world::store::successors::Events;
 use crate::check::world::{Move, World};
 use crate::state::NodeState;
 use crate::types::id::{NODE_ID_LEN, NodeId};

@@ -15,13 +15,13 @@ use crate::check::environment::methods::*;
 use crate::check::explore::StepKind;
 use crate::check::scenario::FaultKind;
 use crate::check::world::events::jobs::JobStep;
-use crate::check::world::events::links::{is_reply, source, target};
+use crate::check::world::events::sink::Events;
+use crate::check::world::links::{is_reply, source, target};
 use crate::check::world::shell::jobs::ForJobs;
 use crate::check::world::shell::{In, Outcome, position_of};
 use crate::check::world::state::{Life, Rest};
 use crate::check::world::store::edit::{Next, Only};
 use crate::check::world::store::reads::Reading;
-use crate::check::world::store::successors::Events;
 use crate::check::world::store::traffic::Given;
 use crate::check::world::{Move, World};
 use crate::migration::{Call, Handover, JobEffect, JobInput};
@@ -44,7 +44,7 @@ pub(crate) struct FirstNews(OnceCell<Option<u8>>);
 
 impl World {
     /// Finds the steps of the calls from [`Events::nodes`] to [`Events::peers`], and of the answers to them.
-    pub(super) fn call_moves(&self, s: &Rest, steps: &mut Events<'_>) {
+    pub(crate) fn call_moves(&self, s: &Rest, steps: &mut Events<'_>) {
         let mut pairs = [steps.nodes.clone(), steps.peers.clone()];
         let is_wanted = |node: usize| pairs.iter().all(|it| it.contains(&node));
         if let Some(late) = self.traffic(s).late_call.filter(|it| s.runs(it.node.into()))
@@ -81,7 +81,7 @@ impl World {
     }
 
     /// Finds the time limits of records that end without a fault, which is when nothing else can go on.
-    pub(super) fn overdue_records(&self, s: &Rest, steps: &mut Events<'_>) {
+    pub(crate) fn overdue_records(&self, s: &Rest, steps: &mut Events<'_>) {
         if !self.has_records(s, steps.nodes.clone()) || self.feeds_are_busy(s) || self.jobs_are_busy(s) {
             return;
         }
@@ -94,7 +94,7 @@ impl World {
     }
 
     /// Finds the first step towards the end of a record, when the cluster is quiet.
-    pub(super) fn late_tidying(&self, s: &Rest, steps: &mut Events<'_>) {
+    pub(crate) fn late_tidying(&self, s: &Rest, steps: &mut Events<'_>) {
         if self.scenario.options.early_tidy
             || !self.has_records(s, 0..self.shape.nodes)
             || self.feeds_are_busy(s)

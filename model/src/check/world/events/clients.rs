@@ -9,9 +9,9 @@
 use crate::check::environment::clients::{Answer, Request};
 use crate::check::environment::methods::*;
 use crate::check::explore::StepKind;
+use crate::check::world::events::sink::Events;
 use crate::check::world::state::{Label, Op, PendingRedirect, Rest};
 use crate::check::world::store::edit::Next;
-use crate::check::world::store::successors::Events;
 use crate::check::world::{Move, World};
 
 impl PendingRedirect {

@@ -5,10 +5,10 @@
 
 use crate::check::environment::methods::*;
 use crate::check::explore::StepKind;
+use crate::check::world::ballots::Ballot;
+use crate::check::world::events::sink::Events;
 use crate::check::world::shell::Outcome;
 use crate::check::world::state::{Disk, Life, Rest};
-use crate::check::world::store::successors::Events;
-use crate::check::world::verdict::ballots::Ballot;
 use crate::check::world::{Move, World};
 
 impl World {

@@ -6,9 +6,9 @@
 //! as soon as its master may not answer in time, where a node waits for the node timeout.
 
 use crate::check::environment::methods::*;
-use crate::check::scenario::ScriptStep;
+use crate::check::scenario::{ScriptStep, node_id};
 use crate::check::world::World;
-use crate::check::world::shell::{node_id, position_of};
+use crate::check::world::shell::position_of;
 use crate::check::world::state::{AwaitedEpoch, OperatorPhase, Rest};
 use crate::config::Config;
 use crate::input::Input;

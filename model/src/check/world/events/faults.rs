@@ -5,11 +5,11 @@ use crate::check::environment::methods::*;
 use crate::check::environment::replication::start::Exit;
 use crate::check::explore::StepKind;
 use crate::check::scenario::{Account, FaultKind, Incident, link_bit};
+use crate::check::world::events::sink::Events;
 use crate::check::world::shell::In;
 use crate::check::world::state::{Disk, Life, OperatorPhase, Rest, Stage};
 use crate::check::world::store::edit::{Bound, Next, Only, Removal};
 use crate::check::world::store::reads::Reading;
-use crate::check::world::store::successors::Events;
 use crate::check::world::{Doing, Move, World};
 use crate::shard::admission::Admission;
 

@@ -5,10 +5,10 @@ use crate::check::environment::methods::*;
 use crate::check::explore::StepKind;
 use crate::check::scenario::{DataFiles, FaultKind};
 use crate::check::world::World;
+use crate::check::world::events::sink::Events;
 use crate::check::world::shell::Shell;
 use crate::check::world::state::{Disk, Life, Rest};
 use crate::check::world::store::edit::Next;
-use crate::check::world::store::successors::Events;
 use crate::shard::admission::Admission;
 use crate::state::NodeState;
 

@@ -1,12 +1,12 @@
 //! Faults that strike several nodes at once: partitions into two groups, and the loss of a host.
 
 use super::faults::OVER;
-use super::links::link;
 use crate::check::explore::StepKind;
 use crate::check::scenario::{Account, FaultKind};
+use crate::check::world::events::sink::Events;
+use crate::check::world::links::link;
 use crate::check::world::state::{Life, Rest};
 use crate::check::world::store::edit::{Next, Removal};
-use crate::check::world::store::successors::Events;
 use crate::check::world::{Doing, Move, World};
 
 impl Account {

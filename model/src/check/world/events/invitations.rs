@@ -1,11 +1,11 @@
 //! Invitations to peers that do not know their sender (`protocol/invitation.rs`).
 
 use crate::check::explore::StepKind;
-use crate::check::world::events::links::link;
+use crate::check::world::events::sink::Events;
+use crate::check::world::links::link;
 use crate::check::world::shell::{In, Sent};
 use crate::check::world::state::Rest;
 use crate::check::world::store::edit::Only;
-use crate::check::world::store::successors::Events;
 use crate::check::world::{Move, World};
 
 impl World {

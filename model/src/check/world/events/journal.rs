@@ -43,7 +43,9 @@ impl World {
     pub(super) fn awaits_journal(&self, s: &Rest, who: usize) -> bool {
         let operator = s.operators[who];
         operator.journal.is_some_and(|journal| match self.scripts[who].lines[usize::from(operator.at)] {
-            Some(ScriptStep::Command { at, .. }) => !self.has_replaced(s, at, journal.at.into()),
+            Some(ScriptStep::Command { at, .. } | ScriptStep::Process { at, .. }) => {
+                !self.has_replaced(s, at, journal.at.into())
+            }
             _ => true,
         })
     }

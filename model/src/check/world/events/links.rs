@@ -1,48 +1,16 @@
-//! The links between nodes, the steps in which messages arrive, and the headers that are left
-//! behind.
-//!
-//! There are two links for each ordered pair of nodes. A link is one direction of a connection. The
-//! *own* link from X to Y belongs to the connection that X opened. The *reply* link from X to Y
-//! belongs to the connection that Y opened, and carries the PONGs of X. So the own link from X to Y
-//! and the reply link from Y to X are one connection, and are closed together.
-//!
-//! A node that has its own address for a peer also has a link to itself, for its old PINGs.
+//! The steps in which messages arrive on links, and the headers that are left behind.
 
 use crate::check::explore::StepKind;
-use crate::check::scenario::{MAX_NODES, link_bit};
+use crate::check::scenario::{link_bit, node_id};
 use crate::check::world::events::calls::FirstNews;
+use crate::check::world::events::sink::{Events, HeartbeatLink};
+use crate::check::world::links::{FORMER_LIFE, is_reply, link, source, target};
 use crate::check::world::shell::{In, Pick, Sent};
 use crate::check::world::state::{Life, Rest};
 use crate::check::world::store::edit::{Next, Only, Removal};
 use crate::check::world::store::messages::{Item, What};
-use crate::check::world::store::successors::{Events, HeartbeatLink};
 use crate::check::world::{Doing, Move, World};
 use crate::message::Body;
-
-/// The placeholder of a MEET or PING whose sender has crashed since. The connection is closed, so
-/// no answer arrives.
-pub(crate) const FORMER_LIFE: u8 = u8::MAX;
-
-/// Returns the number of a link.
-#[inline]
-pub(crate) fn link(from: usize, to: usize, reply: bool) -> u8 {
-    ((from * MAX_NODES + to) * 2 + usize::from(reply)) as u8
-}
-
-#[inline]
-pub(crate) fn source(link: u8) -> usize {
-    usize::from(link) / 2 / MAX_NODES
-}
-
-#[inline]
-pub(crate) fn target(link: u8) -> usize {
-    usize::from(link) / 2 % MAX_NODES
-}
-
-#[inline]
-pub(crate) fn is_reply(link: u8) -> bool {
-    link & 1 == 1
-}
 
 impl World {
     /// Returns both links of the connection that `from` opened to `to`.
@@ -399,7 +367,7 @@ impl World {
     fn is_about(&self, what: What, node: usize) -> bool {
         match what {
             What::Message(id) => {
-                matches!(self.contents.messages.get(id).body, Body::Fail(who) if who == crate::check::world::node_id(node))
+                matches!(self.contents.messages.get(id).body, Body::Fail(who) if who == node_id(node))
             }
             _ => false,
         }

@@ -2,16 +2,16 @@
 
 use crate::check::explore::StepKind;
 use crate::check::scenario::FaultKind;
+use crate::check::world::events::sink::Events;
 use crate::check::world::shell::In;
 use crate::check::world::state::{Life, Rest};
 use crate::check::world::store::edit::{Bound, Only};
-use crate::check::world::store::successors::Events;
 use crate::check::world::{Move, World};
 use crate::input::Timer;
 
 impl World {
     /// Finds the steps of nodes: timers, suspicion, connections of handshakes, and postponed work.
-    pub(super) fn node_moves(&self, s: &Rest, steps: &mut Events<'_>) {
+    pub(crate) fn node_moves(&self, s: &Rest, steps: &mut Events<'_>) {
         for node in steps.nodes.clone().filter(|&n| s.runs(n)) {
             let cell = s.nodes[node];
             let facts = self.contents.facts(cell.state);

@@ -6,17 +6,18 @@
 use crate::check::environment::clients::WRITE;
 use crate::check::environment::methods::*;
 use crate::check::explore::StepKind;
-use crate::check::scenario::ScriptStep;
+use crate::check::scenario::{MoveKind, ScriptStep, node_id};
+use crate::check::world::events::sink::Events;
 use crate::check::world::state::departed::{CopyStep, Departed, keys_of};
 use crate::check::world::state::{Label, Rest, TransferCell};
-use crate::check::world::store::successors::Events;
-use crate::check::world::{Move, World, node_id};
+use crate::check::world::{Move, World};
 use crate::route::{RequestKind, Route};
 
 impl World {
     /// Notes that the source of a MIGRATE has answered, and has deleted the key.
     pub(super) fn note_departure(&self, s: &mut Rest, t: TransferCell) {
-        if let Some(who) = t.operator.map(usize::from).filter(|who| !self.scripts[*who].drops.is_empty()) {
+        let drops = |who: &usize| self.scripts[*who].steps().any(|step| step.moves(MoveKind::Drop));
+        if let Some(who) = t.operator.map(usize::from).filter(drops) {
             let first = Departed { source: t.from, target: Some(t.to), ..Departed::default() };
             let it = s.operators[who].departed.get_or_insert(first);
             if it.source == t.from && it.batches[usize::from(t.key)] == 0 {

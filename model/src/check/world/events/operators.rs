@@ -6,14 +6,14 @@
 use crate::check::environment::methods::*;
 use crate::check::environment::scripts::{Migrate, Outcome, Place, Turn};
 use crate::check::explore::StepKind;
-use crate::check::scenario::{FaultKind, Refusal, ScriptStep};
+use crate::check::scenario::{FaultKind, MoveKind, Refusal, ScriptStep};
 use crate::check::world::events::held_replies::{Reply, TimeLimit};
+use crate::check::world::events::sink::Events;
 use crate::check::world::shell::In;
 use crate::check::world::state::{
     Journal, Label, Life, OperatorCell, OperatorPhase, Rest, Stage, TransferCell,
 };
 use crate::check::world::store::edit::{Bound, Next};
-use crate::check::world::store::successors::Events;
 use crate::check::world::{Move, World};
 use crate::input::Input;
 use crate::shard::confirmation::{Phase, Subject, Verdict};
@@ -55,12 +55,12 @@ impl World {
 
     fn works(&self, s: &Rest, who: usize, line: usize, steps: &mut Events<'_>) {
         let (operator, scripts, number) = (who as u8, &self.scripts[who], self.command_number(who, line));
-        if let Some(command) = scripts.lines[line].as_ref().and_then(ScriptStep::process_command) {
-            return self.process_moves(s, who, command, steps);
+        if let Some(ScriptStep::Process { at, command }) = scripts.lines[line] {
+            return self.process_moves(s, who, (at, command), steps);
         }
         let held = |at| s.transfers.iter().filter(|t| t.unconfirmed && usize::from(t.to) == at).count();
         match self.turn(s, &scripts.lines[line], held) {
-            Turn::Waits if matches!(scripts.lines[line], Some(ScriptStep::Wait(_))) => {
+            Turn::Waits if matches!(scripts.lines[line], Some(ScriptStep::Wait { .. })) => {
                 self.tried.step_waits(number.into())
             }
             Turn::Waits => {}
@@ -70,7 +70,7 @@ impl World {
             }
             Turn::Command(_) if s.operators[who].awaited.is_some() => {}
             Turn::Command(node) => self.sends_command(s, who, line, node, steps),
-            Turn::Move(_) if scripts.drops.contains(&line) => self.drops(s, who, line, steps),
+            Turn::Move(_) if scripts.moves_at(line, MoveKind::Drop) => self.drops(s, who, line, steps),
             Turn::Move(all) if all.is_empty() => {
                 if self.lets_depart(s, who, None, steps) {
                     self.jumps(s, who, line + 1, Move::Migrate { operator, key: None }, steps);
@@ -147,7 +147,7 @@ impl World {
     /// Adds the step in which the wait at this line is over.
     fn passes(&self, s: &Rest, who: usize, line: usize, what: Move, steps: &mut Events<'_>) {
         let usual = steps.needs_silence;
-        steps.needs_silence |= self.scripts[who].guarded.contains(&line);
+        steps.needs_silence |= self.scripts[who].lines[line].as_ref().is_some_and(ScriptStep::settles);
         self.jumps(s, who, line + 1, what, steps);
         steps.needs_silence = usual;
     }
@@ -198,8 +198,8 @@ impl World {
             _ if self.awaits_journal(s, who) => {
                 s.operators[who].journal.is_some_and(|it| !self.journal_moves(s, who, it).is_empty())
             }
-            (OperatorPhase::Works, Some(step)) if step.process_command().is_some() => true,
-            (OperatorPhase::Works, Some(ScriptStep::Wait(condition))) => self.is_so(s, condition),
+            (OperatorPhase::Works, Some(ScriptStep::Process { .. })) => true,
+            (OperatorPhase::Works, Some(ScriptStep::Wait { condition, .. })) => self.is_so(s, condition),
             (OperatorPhase::Works, Some(ScriptStep::Command { at, .. })) => tries(*at),
             (OperatorPhase::Works, Some(ScriptStep::Move { from, to, .. })) => tries(*from) && tries(*to),
             _ => phase.is_busy(),
@@ -273,7 +273,8 @@ impl World {
             next.keys[key].confirmed |= self.excuses && latest(from) && is_replicated();
             self.put(&mut next, from, key, Label::None);
             self.note_departure(&mut next, t);
-            let keeps = |who: &usize| self.scripts[*who].guarded.contains(&s.operators[*who].at.into());
+            let keeps =
+                |who: &usize| self.scripts[*who].moves_at(s.operators[*who].at.into(), MoveKind::Journal);
             if let Some(who) = t.operator.map(usize::from).filter(keeps) {
                 next.operators[who].journal = Some(Journal { at: t.to, key: t.key, label: t.label });
             }

@@ -4,9 +4,9 @@
 use super::faults::OVER;
 use crate::check::explore::StepKind;
 use crate::check::scenario::FaultKind;
+use crate::check::world::events::sink::Events;
 use crate::check::world::state::{Life, Rest};
 use crate::check::world::store::edit::Removal;
-use crate::check::world::store::successors::Events;
 use crate::check::world::{Move, World};
 
 impl World {

@@ -3,10 +3,10 @@
 use crate::check::environment::methods::*;
 use crate::check::explore::StepKind;
 use crate::check::scenario::{DataFiles, FaultKind, ProcessCommand, address_of, former_place_of};
+use crate::check::world::events::sink::Events;
 use crate::check::world::shell::{Shell, by_ip};
 use crate::check::world::state::{Disk, Life, Rest};
 use crate::check::world::store::edit::{Next, Only};
-use crate::check::world::store::successors::Events;
 use crate::check::world::{Move, World};
 use crate::state::NodeState;
 use crate::types::address::Address;

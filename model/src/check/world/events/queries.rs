@@ -1,12 +1,13 @@
 //! What the steps of calls ask the nodes. Many states of a node give the same answer, and a search of sets takes
 //! a step once for all of them.
 
+use crate::check::scenario::node_id;
+use crate::check::world::World;
 use crate::check::world::shell::jobs::ForJobs;
 use crate::check::world::shell::{In, position_of};
 use crate::check::world::state::{Actor, Rest};
 use crate::check::world::store::reads::{Asks, Query};
 use crate::check::world::store::traffic::Given;
-use crate::check::world::{World, node_id};
 use crate::migration::{Call, JobEffect, JobInput};
 
 /// All that a step learns from a query.

@@ -12,9 +12,9 @@ use crate::check::environment::methods::*;
 use crate::check::environment::replication::held::{Acknowledgements, Follower};
 use crate::check::explore::StepKind;
 use crate::check::scenario::ScriptStep;
+use crate::check::world::events::sink::Events;
 use crate::check::world::shell::{In, Shell};
 use crate::check::world::state::{KeyCell, Label, OperatorPhase, Rest, WorldState};
-use crate::check::world::store::successors::Events;
 use crate::check::world::{Move, Step, World};
 use crate::state::NodeState;
 

@@ -4,10 +4,10 @@
 
 use crate::check::environment::methods::*;
 use crate::check::explore::StepKind;
+use crate::check::world::events::sink::Events;
 use crate::check::world::shell::{In, Outcome};
 use crate::check::world::state::{Label, Rest};
 use crate::check::world::store::data::Entry;
-use crate::check::world::store::successors::Events;
 use crate::check::world::{Move, World};
 use crate::input::Input;
 use crate::protocol::election::Validity;

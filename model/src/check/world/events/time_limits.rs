@@ -2,12 +2,12 @@
 //! gives the result to the core with an input. A world lets each of them end if it has its budget.
 
 use crate::check::explore::StepKind;
-use crate::check::scenario::{FaultKind, Incident};
+use crate::check::scenario::{FaultKind, Incident, node_id};
+use crate::check::world::events::sink::Events;
 use crate::check::world::shell::{In, position_of};
 use crate::check::world::state::Rest;
 use crate::check::world::store::edit::Next;
-use crate::check::world::store::successors::Events;
-use crate::check::world::{Move, World, node_id};
+use crate::check::world::{Move, World};
 use crate::protocol::manual_failover::ManualFailover;
 
 /// The step of `second_nodes` in which the owner of the name has not answered in time.

@@ -1,11 +1,11 @@
 //! Decides when a timer of a node may fire: at any moment that the durations in the protocol allow.
 
 use crate::check::explore::StepKind;
-use crate::check::scenario::{FaultKind, MESSAGE_MILLIS};
-use crate::check::world::shell::{In, Outcome, Sent, node_id, position_of};
+use crate::check::scenario::{FaultKind, MESSAGE_MILLIS, node_id};
+use crate::check::world::events::sink::Events;
+use crate::check::world::shell::{In, Outcome, Sent, position_of};
 use crate::check::world::state::Rest;
 use crate::check::world::store::edit::{Next, Only};
-use crate::check::world::store::successors::Events;
 use crate::check::world::{Move, World};
 use crate::input::{Delay, Timer};
 use crate::protocol::election::Stage as ElectionStage;

@@ -4,8 +4,9 @@
 use std::collections::BTreeSet;
 
 use crate::check::environment::methods::*;
+use crate::check::scenario::node_id;
 use crate::check::world::World;
-use crate::check::world::shell::{node_id, position_of};
+use crate::check::world::shell::position_of;
 use crate::check::world::state::{Rest, WakingCell};
 use crate::shard::Waking;
 use crate::types::id::NodeId;

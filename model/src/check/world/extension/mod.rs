@@ -7,11 +7,11 @@ mod conditions;
 
 use std::sync::Arc;
 
+use super::World;
 use super::shell::Taken;
-use super::{Step, World, WorldState};
-use crate::check::explore::{Mix, Property, Table};
+use crate::check::explore::{Mix, Table};
 use crate::check::properties::{Cluster, NodeStep, Violation};
-use crate::check::scenario::{PROPERTIES, Scenario, ScenarioError};
+use crate::check::scenario::{Scenario, ScenarioError, is_basic_property};
 use crate::protocol::own_rule::{OwnRule, erased};
 use crate::state::NodeState;
 use crate::state::own_rule::{Attached, Stepper};
@@ -21,7 +21,7 @@ type OfCluster = Arc<dyn Fn(&Cluster<'_>) -> Violation + Send + Sync>;
 type OfStep = Arc<dyn Fn(&ClusterStep<'_>) -> Violation + Send + Sync>;
 
 #[derive(Clone)]
-enum Test {
+pub(super) enum Test {
     Always(OfCluster),
     AtRest(OfCluster),
     EachStep(OfStep),
@@ -142,9 +142,9 @@ impl Extension {
 }
 
 /// What a world has of an [`Extension`].
-pub(super) struct Own {
+pub(in crate::check) struct Own {
     rule: Option<Arc<Checked>>,
-    properties: Vec<(String, Test)>,
+    pub(super) properties: Vec<(String, Test)>,
     /// The steps of nodes that properties of steps have seen, by their numbers.
     pub(super) taken: Table<u32, Taken, Mix>,
 }
@@ -156,21 +156,21 @@ impl Default for Own {
 }
 
 impl Own {
-    pub(super) fn is_empty(&self) -> bool {
+    pub(in crate::check) fn is_empty(&self) -> bool {
         self.rule.is_none() && self.properties.is_empty()
     }
 
     /// Returns whether a property has to see every step, also those with equal results.
-    pub(super) fn judges_steps(&self) -> bool {
+    pub(in crate::check) fn judges_steps(&self) -> bool {
         self.properties.iter().any(|(_, test)| matches!(test, Test::EachStep(_)))
     }
 
     /// Returns whether nodes run a rule of another crate.
-    pub(super) fn has_rule(&self) -> bool {
+    pub(in crate::check) fn has_rule(&self) -> bool {
         self.rule.is_some()
     }
 
-    fn test(&self, name: &str) -> Option<&Test> {
+    pub(super) fn test(&self, name: &str) -> Option<&Test> {
         self.properties.iter().find(|(own, _)| own == name).map(|(_, test)| test)
     }
 }
@@ -214,7 +214,7 @@ impl World {
         let conditions = (Extension::CONDITIONS.to_owned(), Test::Always(Arc::new(conditions::are_kept)));
         let conditions = extension.rule.is_some().then_some(conditions);
         for (name, test) in conditions.into_iter().chain(extension.properties.iter().cloned()) {
-            let is_taken = PROPERTIES.contains(&name.as_str())
+            let is_taken = is_basic_property(&name)
                 || world.scenario.expect.contains_key(&name)
                 || world.questions.iter().any(|question| question.name == name)
                 || world.own.test(&name).is_some();
@@ -232,51 +232,6 @@ impl World {
             }
         }
         Ok(world)
-    }
-
-    /// Returns the properties of the extension, in the form that the explorer takes.
-    pub(super) fn own_properties(&self) -> impl Iterator<Item = Property<Self>> + '_ {
-        self.own.properties.iter().map(|(name, test)| {
-            let own = name.clone();
-            match test {
-                Test::Always(_) => {
-                    Property::always(name, move |w: &Self, s| w.own_complaint(&own, s).is_none())
-                }
-                Test::AtRest(_) => {
-                    Property::eventually_always(name, move |w: &Self, s| w.own_complaint(&own, s).is_none())
-                }
-                Test::EachStep(_) => Property::each_step(name, move |w: &Self, from, step, to| {
-                    w.own_step_complaint(&own, from, step, to).is_none()
-                }),
-            }
-        })
-    }
-
-    /// Returns whether a property is judged only at rest, be it a built-in one or one of the extension.
-    pub(super) fn is_judged_at_rest(&self, name: &str) -> bool {
-        Self::is_asked_at_rest(name) || matches!(self.own.test(name), Some(Test::AtRest(_)))
-    }
-
-    /// Says what is wrong with a state by a property of the extension.
-    pub(super) fn own_complaint(&self, name: &str, s: &WorldState) -> Violation {
-        let (Test::Always(test) | Test::AtRest(test)) = self.own.test(name)? else { return None };
-        self.with_cluster(s, |cluster| test(cluster))
-    }
-
-    /// Says what is wrong with a step by a property of the extension.
-    pub(super) fn own_step_complaint(
-        &self,
-        name: &str,
-        from: &WorldState,
-        step: &Step,
-        to: &WorldState,
-    ) -> Violation {
-        let Test::EachStep(test) = self.own.test(name)? else { return None };
-        self.with_node_step(from, step, to, |node| {
-            self.with_cluster(from, |before| {
-                self.with_cluster(to, |after| test(&ClusterStep { before, after, node }))
-            })
-        })
     }
 
     /// Returns what a finished search has not tried of the rule, each as a sentence.

@@ -5,8 +5,7 @@
 //! master was promoted, and is in the shard of its former master. Two masters that own different
 //! slots are never one shard. A shard has the id of its oldest master, and all nodes have heard it.
 
-use crate::check::scenario::{NodeSpec, Scenario};
-use crate::check::world::node_id;
+use crate::check::scenario::{NodeSpec, Scenario, node_id};
 use crate::state::NodeState;
 use crate::types::shard_id::ShardId;
 

@@ -4,9 +4,9 @@
 use crate::check::environment::methods::*;
 use crate::check::environment::replication::start::Exit;
 use crate::check::environment::replication::{File, Files};
-use crate::check::scenario::{DataFiles, ScenarioError};
+use crate::check::scenario::{DataFiles, ScenarioError, node_id};
 use crate::check::world::World;
-use crate::check::world::shell::{In, node_id};
+use crate::check::world::shell::In;
 use crate::check::world::state::{Label, Life, Rest};
 use crate::check::world::store::data::{Data, Labels};
 use crate::compact::sort_by_key;

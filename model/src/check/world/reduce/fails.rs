@@ -4,10 +4,11 @@
 //! messages, and no number: there may always be another one.
 
 use crate::check::explore::StepKind;
+use crate::check::scenario::node_id;
+use crate::check::world::events::sink::Events;
 use crate::check::world::shell::{In, Sent};
 use crate::check::world::state::{Life, Rest};
 use crate::check::world::store::edit::{Next, Removal};
-use crate::check::world::store::successors::Events;
 use crate::check::world::{Move, World};
 use crate::message::Body;
 
@@ -15,7 +16,7 @@ impl World {
     /// Returns the subject of a message, if it is a FAIL.
     fn fail_about(&self, id: u32) -> Option<usize> {
         match self.contents.messages.get(id).body {
-            Body::Fail(who) => (0..self.shape.nodes).find(|&i| crate::check::world::node_id(i) == who),
+            Body::Fail(who) => (0..self.shape.nodes).find(|&i| node_id(i) == who),
             _ => None,
         }
     }

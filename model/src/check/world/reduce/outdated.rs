@@ -3,7 +3,7 @@
 //! `outdated_messages` is off, it is removed from its link at once.
 
 use crate::check::world::World;
-use crate::check::world::events::links::{source, target};
+use crate::check::world::links::{source, target};
 use crate::check::world::state::Rest;
 use crate::check::world::store::messages::{Item, What};
 use crate::message::Body;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::check::scenario::{MAX_NODES, Scenario, address_of};
+use crate::check::scenario::{MAX_NODES, Scenario, address_of, node_id};
 use crate::message::{Body, GossipEntry, Header, Message};
 use crate::protocol::extensions::Extensions;
 use crate::state::NodeState;
@@ -12,7 +12,7 @@ use crate::types::address::Address;
 use crate::types::id::{Epoch, NodeId};
 use crate::types::slot::{Slot, SlotSet};
 
-use crate::check::world::shell::{HeaderContent, node_id};
+use crate::check::world::shell::HeaderContent;
 
 /// One way in which nodes change places.
 pub(crate) struct Renaming {

@@ -27,12 +27,12 @@ use std::sync::Arc;
 use super::renaming::Renaming;
 use crate::check::explore::{Interner, Mix, Table};
 use crate::check::scenario::{Account, MAX_NODES, NodeSpec, Scenario, ScenarioError, link_bit};
-use crate::check::world::events::links::{is_reply, link, source, target};
+use crate::check::world::ballots::Ballots;
+use crate::check::world::links::{is_reply, link, source, target};
 use crate::check::world::shell::Shell;
 use crate::check::world::state::{Rest, WorldState};
 use crate::check::world::store::contents::{Contents, Facts};
 use crate::check::world::store::messages::{Item, Messages, What};
-use crate::check::world::verdict::ballots::Ballots;
 use crate::compact::Gather;
 
 /// The ways in which exchangeable nodes may change places.

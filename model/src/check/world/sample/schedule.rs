@@ -10,25 +10,23 @@
 //! Fixed priorities come from Burckhardt and others, "A Randomized Scheduler with Probabilistic Guarantees
 //! of Finding Bugs" (ASPLOS 2010). Here faults take the place of its changes of priority.
 
-use std::cell::Cell;
-
-use crate::check::explore::{StepKind, Taken};
+use crate::check::explore::StepKind;
 use crate::check::scenario::Incident;
 use crate::check::world::events::jobs::JobStep;
-use crate::check::world::events::links::{source, target};
 use crate::check::world::events::replication::FeedStep;
+use crate::check::world::events::sink::{Events, Sink};
 use crate::check::world::events::streams::DataStep;
+use crate::check::world::links::{source, target};
 use crate::check::world::shell::jobs::ForJobs;
 use crate::check::world::shell::position_of;
-use crate::check::world::state::{Rest, WorldState};
-use crate::check::world::store::successors::{Events, Hop, Sink};
+use crate::check::world::state::Rest;
 use crate::check::world::{Doing, Move, World};
 use crate::migration::JobInput;
 use crate::types::id::mix64;
 
 /// What moves in a lane, in the order of the first schedule.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Class {
+pub(crate) enum Class {
     Message,
     Job,
     Stream,
@@ -49,7 +47,7 @@ enum Class {
 /// The steps of one class that one node takes because of another, or by itself.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Lane {
-    class: Class,
+    pub(crate) class: Class,
     node: u8,
     peer: u8,
 }
@@ -58,7 +56,7 @@ pub(crate) struct Lane {
 pub(crate) type Rank = (u64, u64, Lane);
 
 /// The rank behind all others.
-const LAST: Rank = (u64::MAX, u64::MAX, Lane::new(Class::Heartbeat, 0, 0));
+pub(crate) const LAST: Rank = (u64::MAX, u64::MAX, Lane::new(Class::Heartbeat, 0, 0));
 
 impl Lane {
     const fn new(class: Class, node: u8, peer: u8) -> Self {
@@ -70,7 +68,7 @@ impl Lane {
     }
 
     /// Returns its place in a schedule, or `None` if the schedule does without it.
-    fn rank(self, schedule: u8) -> Option<Rank> {
+    pub(crate) fn rank(self, schedule: u8) -> Option<Rank> {
         if self.class == Class::End && schedule.is_multiple_of(2) {
             return Some(LAST);
         }
@@ -124,55 +122,6 @@ impl Events<'_> {
 }
 
 impl World {
-    /// Passes on the steps that the schedule of a state allows.
-    pub(crate) fn scheduled_hops(&self, from: &WorldState, visit: &mut dyn FnMut(Hop<&WorldState>)) {
-        let first = Cell::new(None);
-        let mut chosen: Vec<Hop<WorldState>> = Vec::new();
-        let mut retries: Vec<(Rank, Hop<WorldState>)> = Vec::new();
-        let mut has_fair_step = false;
-        self.all_hops(from, &first, &mut |hop| {
-            if self.is_omission(hop.wrong) && hop.taken.to == Some(from) {
-                return visit(hop);
-            }
-            let is_retry = matches!(hop.what, Move::Job(JobStep::Retries { .. }));
-            has_fair_step |= hop.taken.kind == StepKind::Fair && !is_retry;
-            if matches!((hop.taken.kind, hop.what), (StepKind::Neither, Move::Timer { .. })) {
-                // A report that expires would be renewed, and expire again.
-                return;
-            }
-            let Some(lane) = self.lane_of(from, hop.what, hop.taken.kind) else { return visit(hop) };
-            // A heartbeat that only causes an answer can come again and again, and would starve other lanes.
-            let is_idle =
-                lane.class == Class::Heartbeat && hop.taken.to.is_some_and(|to| to.rest == from.rest);
-            let Some(rank) = (if is_idle { Some(LAST) } else { lane.rank(from.schedule) }) else { return };
-            // Redis retries an import without end. A retry has its turn, but the next lane may move instead.
-            if is_retry {
-                return retries.push((rank, hop.map(Clone::clone)));
-            }
-            if first.get().is_none_or(|first| rank < first) {
-                first.set(Some(rank));
-                chosen.clear();
-            }
-            // Heartbeats that differ in their gossip follow one another.
-            let is_first_of_lane = lane.class != Class::Heartbeat
-                || is_idle
-                || chosen.first().is_none_or(|it| it.what == hop.what);
-            if first.get() == Some(rank) && is_first_of_lane {
-                chosen.push(hop.map(Clone::clone));
-            }
-        });
-        let first = first.get().unwrap_or(LAST);
-        // A retry that has its turn needs no stand-in. One would end its loop, which real nodes may never leave.
-        has_fair_step |= retries.iter().any(|(rank, _)| *rank > first);
-        chosen.extend(retries.into_iter().filter(|(rank, _)| *rank <= first).map(|(_, hop)| hop));
-        for Hop { what, wrong, times, taken } in chosen {
-            // An optional step may stand in the place of a fair one, and the world is not at rest then.
-            let kind = if has_fair_step { StepKind::Fair } else { taken.kind };
-            let taken = Taken { to: taken.to.as_ref(), kind, cut_off: taken.cut_off };
-            visit(Hop { what, wrong, times, taken });
-        }
-    }
-
     /// Returns the lane of a fair step in a random walk, which has to order all such steps.
     pub(crate) fn lane_in_walk(&self, s: &Rest, what: Move) -> Lane {
         self.lane_of(s, what, StepKind::Fair).unwrap_or(match what {
@@ -185,7 +134,7 @@ impl World {
     }
 
     /// Returns the lane of a step, or `None` if it may come at any moment.
-    fn lane_of(&self, s: &Rest, what: Move, kind: StepKind) -> Option<Lane> {
+    pub(crate) fn lane_of(&self, s: &Rest, what: Move, kind: StepKind) -> Option<Lane> {
         match (kind, what) {
             (StepKind::Neither, Move::Lose { link, .. }) => Some(Lane::of_link(Class::Loss, link)),
             (StepKind::Neither, Move::Job(step @ JobStep::Gets(_))) => {

@@ -1,7 +1,7 @@
 //! The inputs of a node as small keys, and the inputs of the core that they stand for.
 
-use super::names::{bit, node_id, placeholder, position_of};
-use crate::check::scenario::{MAX_NODES, address_of};
+use super::names::{bit, placeholder, position_of};
+use crate::check::scenario::{MAX_NODES, address_of, node_id};
 use crate::check::world::state::Actor;
 use crate::check::world::store::contents::Contents;
 use crate::input::{Dice, Input, Link, Receipt, Timer};

@@ -3,8 +3,8 @@
 
 use crate::check::environment::replication::imports_of;
 use crate::check::environment::replication::waits::voters;
+use crate::check::scenario::node_id;
 use crate::check::spec::{Cause, RealStep, check_step};
-use crate::check::world::node_id;
 use crate::config::{Config, Keyspace};
 use crate::effect::Effects;
 use crate::input::Input;

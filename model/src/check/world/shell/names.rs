@@ -1,18 +1,7 @@
 //! Converts between the positions of nodes in a world, and their names and addresses in the protocol.
 
 use crate::types::address::Address;
-use crate::types::id::{NODE_ID_LEN, NodeId};
-
-/// Returns the protocol name of the node at a position. Names have the order of the positions.
-pub(crate) fn node_id(position: usize) -> NodeId {
-    let mut name = [b'0'; NODE_ID_LEN];
-    let mut rest = position;
-    for digit in name.iter_mut().rev() {
-        *digit += (rest % 10) as u8;
-        rest /= 10;
-    }
-    NodeId::parse(&name).expect("forty digits")
-}
+use crate::types::id::NodeId;
 
 /// Returns the placeholder with this number: the name that the core gives to a node in handshake.
 pub(super) fn placeholder(n: u8) -> NodeId {

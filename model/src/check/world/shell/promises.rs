@@ -2,11 +2,11 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use super::{In, Mask, Taken, node_id};
+use super::{In, Mask, Taken};
 use crate::check::meanings::property_in_words;
 use crate::check::properties::promises::probes::{self, Probe};
 use crate::check::properties::promises::{OF_STEPS, Observed, Promise, sequences};
-use crate::check::scenario::MAX_NODES;
+use crate::check::scenario::{MAX_NODES, node_id};
 use crate::check::world::state::{Actor, FULL_DISK};
 use crate::check::world::store::contents::Contents;
 use crate::check::world::store::reads::Reading;

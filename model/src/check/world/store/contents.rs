@@ -18,7 +18,7 @@ use crate::check::world::shell::{
 };
 use crate::check::world::state::Actor;
 use crate::check::world::store::traffic::Given;
-use crate::check::world::verdict::tried::Answers;
+use crate::check::world::tried::Answers;
 use crate::config::Config;
 use crate::input::{Input, Timer};
 use crate::message::Message;

@@ -9,7 +9,7 @@ use core::ops::{Deref, DerefMut};
 
 use super::messages::{Item, Messages, What};
 use crate::check::scenario::MAX_NODES;
-use crate::check::world::events::links::{FORMER_LIFE, source, target};
+use crate::check::world::links::{FORMER_LIFE, source, target};
 use crate::check::world::state::Rest;
 
 /// A world after a step without its messages, and the edit of the messages.

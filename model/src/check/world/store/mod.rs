@@ -3,13 +3,12 @@
 
 pub(super) mod contents;
 pub(super) mod data;
-pub(in crate::check) mod direct;
 pub(in crate::check) mod edit;
 pub(super) mod few;
 pub(in crate::check) mod memo;
 pub(in crate::check) mod messages;
 pub(super) mod nodes_conf;
+pub(in crate::check) mod parts;
 pub(in crate::check) mod reads;
-pub(in crate::check) mod successors;
 pub(in crate::check) mod tables;
 pub(super) mod traffic;

@@ -1,26 +1,19 @@
 //! Tells a counterexample as a story: what happens in each step, on which connection, and what it
 //! changes. The transcript and the pictures are made from it.
 
-mod data;
-pub(super) mod data_deeds;
-pub(super) mod deeds;
-pub(super) mod facts;
 mod fixed_names;
-mod handover;
 mod itf;
-pub(super) mod job_deeds;
-mod jobs;
-pub(super) mod print;
 pub(super) mod sequence;
 
 use std::collections::HashSet;
 use std::fmt;
 
 use super::super::explore::{Counterexample, Explorable, Path, PathStep, StepKind, Taken};
-use super::events::links::{is_reply, link, source, target};
+use super::describe::Arrow;
 use super::{Move, World, WorldState};
 use crate::check::meanings::property_as_subject;
-use facts::{Change, Fact, Scene, Topic};
+use crate::check::world::describe::facts::{Change, Fact, Scene, Topic};
+use crate::check::world::links::{is_reply, link, source, target};
 
 /// An explanation of the words in a transcript.
 pub const LEGEND: &str = "\
@@ -69,19 +62,6 @@ pub struct Event {
     pub sent: Vec<String>,
     /// The facts after the step.
     pub scene: Scene,
-}
-
-/// A message between two nodes, by their positions.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Arrow {
-    /// The node that sent it.
-    pub from: usize,
-    /// The node that receives it.
-    pub to: usize,
-    /// The node that opened the connection.
-    pub opener: usize,
-    /// Whether it is the connection of a MIGRATE, a job or a replica, and not of the cluster bus.
-    pub is_migrate: bool,
 }
 
 impl World {
@@ -191,7 +171,7 @@ impl World {
     /// Returns the position of the deciding step, from which on a property is violated for good. It
     /// is violated there, and at every end that can be reached without further faults and requests
     /// of clients. `None` if that is so from the start. Where there are too many states to tell, `may_recover` is asked.
-    pub(super) fn deciding_step(
+    pub(crate) fn deciding_step(
         &self,
         property: &str,
         path: &Path<Self>,

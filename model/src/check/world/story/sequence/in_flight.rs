@@ -3,15 +3,15 @@
 
 use super::{Channel, Participant, SentAt, Transmission};
 use crate::check::explore::PathStep;
+use crate::check::world::describe::handover::tell_call;
 use crate::check::world::events::jobs::JobStep;
-use crate::check::world::events::links::{is_reply, source, target};
 use crate::check::world::events::replication::FeedStep;
+use crate::check::world::links::{is_reply, source, target};
 use crate::check::world::shell::jobs::ForJobs;
 use crate::check::world::shell::position_of;
 use crate::check::world::state::{Stage, TransferCell};
 use crate::check::world::store::messages::{Item, What};
 use crate::check::world::store::traffic::Given;
-use crate::check::world::story::handover::tell_call;
 use crate::check::world::{Move, World, WorldState};
 use crate::migration::{JobInput, JobName};
 

@@ -4,10 +4,11 @@ use super::Arrow;
 use super::facts::{Change, Fact, Topic};
 use super::job_deeds::{JobDeed, JobItem, ReplicaEntry};
 use crate::check::properties::Copy;
+use crate::check::scenario::node_id;
 use crate::check::world::events::jobs::JobStep;
 use crate::check::world::shell::jobs::ForJobs;
 use crate::check::world::state::{Life, Rest};
-use crate::check::world::{Move, World, WorldState, node_id};
+use crate::check::world::{Move, World, WorldState};
 use crate::migration::{End, JobEffect, JobInput, JobName, Message, Notice, Outcome, Role, Task};
 use crate::types::slot::SlotSet;
 
@@ -105,7 +106,7 @@ impl World {
     }
 
     /// Names the slots of a job, if the node has several jobs.
-    pub(super) fn which_job(&self, s: &Rest, node: usize, name: JobName) -> String {
+    pub(crate) fn which_job(&self, s: &Rest, node: usize, name: JobName) -> String {
         let jobs = self.jobs_at(s, node);
         let job = jobs.iter().find(|job| job.name == name).filter(|_| jobs.len() > 1);
         job.map_or(String::new(), |job| format!(" ({})", slots(&job.slots)))
@@ -115,7 +116,7 @@ impl World {
         format!("{} {}", if copy.is_some() { "SET" } else { "DEL" }, self.key(key as u8))
     }
 
-    pub(super) fn tell_job_item(&self, item: &JobItem) -> String {
+    pub(crate) fn tell_job_item(&self, item: &JobItem) -> String {
         let message = match item {
             JobItem::Key { key, copy } => return self.tell_change(*key, *copy),
             JobItem::Message(message) => message,
@@ -144,7 +145,7 @@ impl World {
         word.into()
     }
 
-    pub(super) fn tell_replica_entry(&self, entry: &ReplicaEntry) -> String {
+    pub(crate) fn tell_replica_entry(&self, entry: &ReplicaEntry) -> String {
         match entry {
             ReplicaEntry::Key { key, copy } => self.tell_change(*key, *copy),
             ReplicaEntry::Trim(of) => format!("TRIMSLOTS of {}", slots(of)),

@@ -3,15 +3,15 @@
 
 use crate::check::environment::methods::*;
 use crate::check::properties::Copy;
-use crate::check::scenario::{FaultKind, Incident, ProcessCommand, ScriptStep};
+use crate::check::scenario::{FaultKind, Incident, ProcessCommand, ScriptStep, node_id};
+use crate::check::world::cluster::copy;
 use crate::check::world::events::faults::OVER;
 use crate::check::world::events::held_replies::TimeLimit;
-use crate::check::world::events::links::{is_reply, source, target};
+use crate::check::world::links::{is_reply, source, target};
 use crate::check::world::shell::{In, Pick};
 use crate::check::world::state::departed::CopyStep;
 use crate::check::world::state::{Life, Op, Stage, TransferCell, WorldState};
 use crate::check::world::store::messages::{Item, What};
-use crate::check::world::verdict::judge::copy;
 use crate::check::world::{Move, Step, World};
 use crate::input::Timer;
 use crate::message::{Body, Message};
@@ -131,10 +131,9 @@ impl World {
                 let timers = &self.contents.facts(s.nodes[n(node)].state).timers;
                 Deed::Timer { node: n(node), timer: timers[n(timer)] }
             }
-            Move::Invite { node, peer } => Deed::Timer {
-                node: n(node),
-                timer: Timer::HandshakeExpires(crate::check::world::node_id(n(peer))),
-            },
+            Move::Invite { node, peer } => {
+                Deed::Timer { node: n(node), timer: Timer::HandshakeExpires(node_id(n(peer))) }
+            }
             Move::Pfail { node, peer } => Deed::Suspects { node: n(node), peer: n(peer) },
             Move::HasAllData { node } => Deed::HasAllData { node: n(node) },
             Move::Command { operator } => self.command(s, operator),
@@ -324,7 +323,7 @@ impl World {
     }
 
     fn position_of(&self, id: &crate::NodeId) -> Option<usize> {
-        (0..self.shape.nodes).find(|&n| crate::check::world::node_id(n) == *id)
+        (0..self.shape.nodes).find(|&n| node_id(n) == *id)
     }
 
     /// Returns the nodes that a heartbeat names in its gossip.

@@ -2,10 +2,9 @@
 
 use super::facts::{Fact, Topic};
 use crate::check::environment::methods::*;
-use crate::check::scenario::DataFiles;
+use crate::check::scenario::{DataFiles, node_id};
 use crate::check::world::World;
 use crate::check::world::events::streams::DataStep;
-use crate::check::world::shell::node_id;
 use crate::check::world::state::{Label, Life, Rest};
 use crate::check::world::store::data::{Entry, Writes};
 
@@ -43,7 +42,7 @@ impl World {
     }
 
     /// Describes an entry of a replication stream.
-    pub(super) fn tell_stream_entry(&self, s: &Rest, entry: Option<&Entry>) -> String {
+    pub(crate) fn tell_stream_entry(&self, s: &Rest, entry: Option<&Entry>) -> String {
         let numbered = entry.filter(|_| self.shape.streams);
         let write = numbered.and_then(|entry| self.first_write_in_words(s, entry.writes()));
         let write = write.or_else(|| Some(self.tell_replica_entry(&self.described(s, entry?)?)));

@@ -47,7 +47,7 @@ impl Tried {
 
 impl World {
     /// Returns how nodes have answered each command, here or in a search whose notes were added.
-    pub(super) fn all_answers(&self) -> OwnedAnswers {
+    pub(crate) fn all_answers(&self) -> OwnedAnswers {
         let mut all = self.tried.answers.lock().unwrap_or_else(PoisonError::into_inner).clone();
         for (command, (accepted, refusals)) in self.contents.answers() {
             let known = all.entry(command).or_default();

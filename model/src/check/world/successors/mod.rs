@@ -6,182 +6,28 @@
 //! becomes, and how the messages change. Thousands of states share each list. If some nodes are
 //! exchangeable, they are put in order after the step.
 
+mod direct;
+mod scheduled;
+pub(super) mod sections;
+
 use std::collections::HashMap;
 use std::hash::BuildHasherDefault;
 use std::ops::Range;
 
-use super::direct::{self, Direct};
-use super::edit::{Bound, Edit, Next, Only, Room};
-use super::memo::{Answers, Column};
-use super::messages::{Item, Messages};
+use super::events::sink::{Event, Events, HeartbeatLink, Hop, NOTHING, Sink};
+use super::store::edit::Bound;
+use super::store::memo::{Answers, Column};
+use super::store::messages::{Item, Messages};
+use super::store::parts::{messages_of, number_of_messages};
 use crate::check::explore::{Mix, Pair, Parts, StepKind, Taken};
 use crate::check::old_phrases::contains_any;
 use crate::check::scenario::MAX_NODES;
 use crate::check::world::events::calls::FirstNews;
-use crate::check::world::events::links::target;
+use crate::check::world::links::target;
 use crate::check::world::reduce::outdated::Listener;
 use crate::check::world::reduce::symmetry::Symmetry;
-use crate::check::world::shell::BREAKS_PROMISE;
 use crate::check::world::state::{Rest, WorldState};
 use crate::check::world::{LEFT_OUT, Move, World};
-
-/// The parts of a state, as [`Parts`] numbers them.
-pub(crate) const REST: usize = 0;
-pub(crate) const MESSAGES: usize = 1;
-
-/// A step that is possible in all states with the same rest, or with the same rest and the same
-/// arriving message.
-#[derive(Clone, Copy, PartialEq)]
-pub(crate) struct Event {
-    what: Move,
-    kind: StepKind,
-    /// The properties that the step violates: see [`crate::check::world::Step`].
-    wrong: u8,
-    /// The fault budget that pays for the step.
-    spent: Option<u8>,
-    /// The rest after the step, or the bound that forbids the step.
-    to: Result<u32, Bound>,
-    /// The number of the rest after the step, with the reports that no later step reads. It
-    /// decides which broadcast PONGs arrive in the same step.
-    hearing: u32,
-    /// The change of the messages: a number of [`super::contents::Contents::edits`].
-    edit: u32,
-    /// The number of equal events. Only the first of them is listed.
-    times: u8,
-    link: HeartbeatLink,
-}
-
-/// The link on which a heartbeat arrives. The heartbeat arrives only if no message is ahead of it.
-#[derive(Clone, Copy, PartialEq, PartialOrd)]
-pub(crate) struct HeartbeatLink(u8);
-
-impl HeartbeatLink {
-    /// The link of an event that is not the arrival of a heartbeat. It is greater than all links.
-    /// An `Option` could make each event larger.
-    pub(crate) const NONE: Self = Self(u8::MAX);
-
-    pub(crate) fn new(link: u8) -> Self {
-        Self(link)
-    }
-
-    fn is_none(self) -> bool {
-        self == Self::NONE
-    }
-}
-
-/// Receives the possible steps as they are found.
-pub(crate) struct Events<'a> {
-    pub(crate) world: &'a World,
-    /// The state whose steps are found.
-    pub(crate) from: &'a Rest,
-    pub(crate) sink: Sink<'a>,
-    /// The properties that the next events violate.
-    pub(crate) wrong: u8,
-    /// Whether the next events can happen only if no message is under way.
-    pub(crate) needs_silence: bool,
-    /// The link of the next events, if they are heartbeats.
-    pub(crate) link: HeartbeatLink,
-    /// A buffer for encodings.
-    pub(crate) bytes: Vec<u8>,
-    /// The nodes whose own steps are wanted.
-    pub(crate) nodes: Range<usize>,
-    /// The nodes to which the wanted calls go.
-    pub(crate) peers: Range<usize>,
-}
-
-impl<'a> Events<'a> {
-    pub(crate) fn new(world: &'a World, from: &'a Rest, sink: Sink<'a>) -> Self {
-        let (link, nodes) = (HeartbeatLink::NONE, 0..world.shape.nodes);
-        Self {
-            world,
-            from,
-            sink,
-            wrong: 0,
-            needs_silence: false,
-            link,
-            bytes: Vec::new(),
-            peers: nodes.clone(),
-            nodes,
-        }
-    }
-
-    /// Adds a step.
-    pub(crate) fn add(&mut self, what: Move, kind: StepKind, next: &mut Next) {
-        if self.world.shape.streams && self.world.shards(next).is_beyond {
-            return self.cut(what, kind, Bound::Offset, next);
-        }
-        if self.world.shape.jobs && self.world.traffic(next).is_beyond(self.world.shape.streams) {
-            return self.cut(what, kind, Bound::Traffic, next);
-        }
-        next.tidy(self.world.shape);
-        if self.world.shape.wakings {
-            self.world.end_wakings(next);
-        }
-        if self.world.shape.asks_epochs {
-            self.world.tend_epoch_waits(Some(self.from), next);
-        }
-        if self.needs_silence {
-            next.only(Only::Silence);
-        }
-        let (world, wrong) = (self.world, self.wrong);
-        let parts = match &mut self.sink {
-            Sink::State(state) => return state.take(world, (what, kind, wrong), next),
-            Sink::Sets(visit) => return visit((what, kind, wrong), Ok(()), next),
-            Sink::List(parts, _) => *parts,
-        };
-        let nodes = next.nodes;
-        world.leave_out_unread(next);
-        let to = world.number_of_rest(parts, next, &mut self.bytes);
-        let hearing = if next.nodes.iter().zip(&nodes).all(|(now, before)| now.state == before.state) {
-            to
-        } else {
-            world.number_of_rest(parts, &Rest { nodes, ..next.rest.clone() }, &mut self.bytes)
-        };
-        self.push(what, kind, Ok(to), hearing, next);
-    }
-
-    /// Adds a step that a bound of the world forbids.
-    pub(crate) fn cut(&mut self, what: Move, kind: StepKind, bound: Bound, next: &Next) {
-        let edit = Edit { only: next.edit.only.clone(), ..Edit::default() };
-        let mut next = Next { edit, ..next.clone() };
-        if self.needs_silence {
-            next.only(Only::Silence);
-        }
-        match &mut self.sink {
-            Sink::State(state) => state.cut(self.world, (what, kind, self.wrong), bound, &next),
-            Sink::Sets(visit) => visit((what, kind, self.wrong), Err(bound), &next),
-            Sink::List(..) => self.push(what, kind, Err(bound), 0, &next),
-        }
-    }
-
-    fn push(&mut self, what: Move, kind: StepKind, to: Result<u32, Bound>, hearing: u32, next: &Next) {
-        let (wrong, link) = (self.wrong, self.link);
-        let Sink::List(_, all) = &mut self.sink else { return };
-        let (edits, edit) = (&self.world.contents.edits, &next.edit);
-        let edit = if edit.is_nothing() {
-            NOTHING
-        } else {
-            edits.known(edit).unwrap_or_else(|| edits.id(edit.clone()))
-        };
-        all.push(Event { what, kind, wrong, spent: next.spent, to, hearing, edit, times: 1, link });
-    }
-}
-
-/// The receiver of the events.
-pub(crate) enum Sink<'a> {
-    /// The events are listed for all states with the same rest.
-    List(&'a Parts, &'a mut Vec<Event>),
-    /// The events are the steps of one state.
-    State(Direct<'a>),
-    /// The events are passed on before their edits are applied, and before anything unread is left out.
-    Sets(&'a mut Learner<'a>),
-}
-
-/// Gets an event, the bound that forbids it, and its result.
-pub(crate) type Learner<'a> = dyn FnMut(direct::Event, Result<(), Bound>, &Next) + 'a;
-
-/// Stands for the edit that changes nothing.
-const NOTHING: u32 = u32::MAX;
 
 /// Stands for the results of an edit that is not possible.
 const IMPOSSIBLE: u32 = u32::MAX;
@@ -278,75 +124,10 @@ impl Memory {
     }
 }
 
-/// A step of a state.
-pub(crate) struct Hop<S> {
-    pub(crate) what: Move,
-    pub(crate) wrong: u8,
-    /// The number of equal steps: they have the same kind, violate the same properties and lead to
-    /// the same state.
-    pub(crate) times: u8,
-    pub(crate) taken: Taken<S>,
-}
-
-impl<S> Hop<S> {
-    /// Changes the form of the state that the step leads to.
-    pub(crate) fn map<T>(self, f: impl FnOnce(S) -> T) -> Hop<T> {
-        let Taken { to, kind, cut_off } = self.taken;
-        Hop {
-            what: self.what,
-            wrong: self.wrong,
-            times: self.times,
-            taken: Taken { to: to.map(f), kind, cut_off },
-        }
-    }
-}
-
 impl World {
-    /// Returns whether a search must judge a step although it changes nothing, because a node may have broken a
-    /// promise by that. Such a step is never fair, so it does not keep a world from coming to rest.
-    #[inline]
-    pub(crate) fn is_omission(&self, wrong: u8) -> bool {
-        wrong & BREAKS_PROMISE != 0 && !self.contents.promises.is_empty()
-    }
-
-    /// Returns the pair of numbers that stands for a state.
-    pub(crate) fn pair_of(&self, parts: &Parts, state: &WorldState) -> Pair {
-        Pair::new(
-            self.number_of_rest(parts, &state.rest, &mut Vec::new()),
-            number_of_messages(parts, &state.messages),
-        )
-    }
-
-    /// Returns the state with this pair of numbers.
-    pub(crate) fn state_of(&self, parts: &Parts, pair: Pair) -> WorldState {
-        let [rest, messages] = pair.halves();
-        WorldState { rest: self.rest(parts, rest), messages: messages_of(parts, messages) }
-    }
-
-    /// Returns the greatest numbers of messages that may be under way.
-    pub(crate) fn room(&self) -> Room {
-        Room { parked: self.scenario.stale_headers.into(), link: self.scenario.options.link_capacity.into() }
-    }
-
     /// Returns whether a step is one of those that are left out ([`World::without`]).
     pub(crate) fn is_left_out(&self, from: &WorldState, what: Move) -> bool {
         !self.left_out.is_empty() && contains_any(self.tell(from, what), &self.left_out)
-    }
-
-    fn rest(&self, parts: &Parts, number: u32) -> Rest {
-        Rest::decode(parts.get(REST, number), self.shape)
-    }
-
-    /// Returns the number of a rest. A new encoding is decoded as a test, because an encoding that
-    /// loses something would merge different states.
-    fn number_of_rest(&self, parts: &Parts, rest: &Rest, bytes: &mut Vec<u8>) -> u32 {
-        bytes.clear();
-        rest.encode(self.shape, bytes);
-        parts.known(REST, bytes).unwrap_or_else(|| {
-            let read = Rest::decode(bytes, self.shape);
-            assert!(read == *rest, "encoding lost something: {rest:?} came back as {read:?}");
-            parts.number(REST, bytes)
-        })
     }
 
     /// Finds all steps of a state. Their order depends on the state alone.
@@ -427,20 +208,6 @@ fn merge_equal(events: &mut Vec<Event>, start: usize) {
 
 fn places(range: &Range<u32>) -> Range<usize> {
     range.start as usize..range.end as usize
-}
-
-pub(crate) fn number_of_messages(parts: &Parts, messages: &Messages) -> u32 {
-    let mut bytes = Vec::with_capacity(64);
-    messages.encode(&mut bytes);
-    parts.known(MESSAGES, &bytes).unwrap_or_else(|| {
-        let read = Messages::decode(&bytes);
-        assert!(read == *messages, "encoding lost something: {messages:?} came back as {read:?}");
-        parts.number(MESSAGES, &bytes)
-    })
-}
-
-fn messages_of(parts: &Parts, number: u32) -> Messages {
-    Messages::decode(parts.get(MESSAGES, number))
 }
 
 /// The state whose steps are found at the moment.

@@ -2,16 +2,13 @@
 //! world does not.
 
 use crate::check::properties::voters_among;
-use crate::check::scenario::ScriptStep;
 use crate::check::world::World;
 use crate::check::world::shell::{OF_ELECTIONS, Taken, position_of};
-use crate::check::world::state::{KeyCell, Label, Rest};
+use crate::check::world::state::Rest;
 use crate::effect::{Effect, To};
 use crate::input::Input;
 use crate::message::Body;
-use crate::protocol::manual_failover::ManualFailover;
 use crate::types::id::Epoch;
-use crate::types::slot::Slot;
 use crate::vocabulary::command::{Command, Failover};
 
 /// The votes and elections of one node.
@@ -64,67 +61,6 @@ pub(crate) fn ballot(taken: &Taken) -> Option<Ballot> {
 }
 
 impl World {
-    /// Excuses the writes that a replica did not have when it replaced its master, because
-    /// replication is asynchronous. From then on the data of the replica counts as what clients
-    /// were told. Nothing is excused if the master had stopped all writes for the replica, or if a
-    /// replica of the slot's former owner had the write.
-    pub(crate) fn excuse_lag(&self, before: &Rest, next: &mut Rest, node: usize) {
-        let (old, new) =
-            (self.contents.facts(before.nodes[node].state), self.contents.facts(next.nodes[node].state));
-        let Some(master) = old.replica_of.map(usize::from).filter(|_| new.replica_of.is_none()) else {
-            return;
-        };
-        let forces = |step: &Option<ScriptStep>| {
-            let Some(ScriptStep::Command { input: Input::Command { command, .. }, .. }) = step else {
-                return false;
-            };
-            matches!(command, Command::Failover(Failover::Force | Failover::Takeover))
-        };
-        let is_agreed =
-            old.manual == ManualFailover::Ready && !self.scripts.iter().flat_map(|it| &it.lines).any(forces);
-        // The master may have had the only copy of a key whose slot it was importing.
-        let last = &self.contents.facts(before.nodes[master].state).state;
-        let imported = |slot: u16| last.importing().contains_key(&Slot::new(slot));
-        let elsewhere =
-            |key: &KeyCell| (0..self.shape.nodes).any(|n| n != master && key.memory[n] == Label::Latest);
-        let taken = |slot: u16| new.own >> slot & 1 == 1;
-        for (k, spec) in self.scenario.keys.iter().enumerate() {
-            let is_moved = self.shape.jobs && !self.may_be_lag(before, next, (master, node), k);
-            let key = &mut next.keys[k];
-            if is_moved || !(taken(spec.slot) || imported(spec.slot) && !elsewhere(key)) {
-                continue;
-            }
-            let (there, here) = (key.memory[master], key.memory[node]);
-            let was_last = there == if key.written { Label::Latest } else { Label::None };
-            if is_agreed || !was_last || there == here || key.confirmed {
-                continue;
-            }
-            self.tried.write_excused();
-            // The target of a job may have the lost change, and take the slot later. A master with a greater
-            // epoch keeps the slot. So both the change and the data of the replica are right from now on.
-            let stays = before.runs(master)
-                && last.myself().slots.contains(Slot::new(spec.slot))
-                && last.myself().config_epoch > new.state.myself().config_epoch;
-            let may_last = self.shape.jobs || stays;
-            key.written = here != Label::None && (key.written || !may_last);
-            let relabel = |copy: Label| match copy {
-                Label::Latest if !may_last => Label::Old,
-                copy if copy == here && copy != Label::None => Label::Latest,
-                copy => copy,
-            };
-            key.memory.iter_mut().chain(&mut key.disk).for_each(|copy| *copy = relabel(*copy));
-            key.memory[node] = if here == Label::None { Label::None } else { Label::Latest };
-            if self.shape.jobs {
-                self.relabel(next, k, &relabel);
-            }
-            // The excuse is for the last write, and not for the moved value, which only a journal still has.
-            if here == Label::None && next.journalled(k).next().is_some() {
-                next.journalled(k).for_each(|copy| *copy = Label::Latest);
-                next.keys[k].written = true;
-            }
-        }
-    }
-
     /// Records what a node did in an election. Returns the violated properties, as bits.
     pub(crate) fn count_ballot(&self, before: &Rest, next: &mut Rest, node: usize, ballot: Ballot) -> u8 {
         let [(_, s2), (_, s3)] = OF_ELECTIONS;

@@ -8,22 +8,6 @@ use crate::check::world::state::{Label, Life, Rest};
 use crate::types::slot::Slot;
 
 impl World {
-    /// Returns whether lag can explain that a promoted replica differs from its master in a key. It
-    /// cannot if the master had given the slot away, or if the promotion itself deletes the key.
-    pub(crate) fn may_be_lag(
-        &self,
-        before: &Rest,
-        after: &Rest,
-        (master, replica): (usize, usize),
-        key: usize,
-    ) -> bool {
-        let spec = &self.scenario.keys[key];
-        let facts = self.contents.facts(before.nodes[master].state);
-        let had_slot =
-            facts.own >> spec.slot & 1 == 1 || facts.state.importing().contains_key(&Slot::new(spec.slot));
-        had_slot && before.keys[key].memory[replica] == after.keys[key].memory[replica]
-    }
-
     /// The part of L5 that is about jobs. If exactly one running node claims a slot, no running node
     /// has a job for it. No replica keeps a key that its master lacks, and no master keeps a key of a
     /// slot that it neither owns nor imports. No job has crashed its node, and no record of a hand-over is left.

@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::check::scenario::former_place_of;
-use crate::check::world::World;
-use crate::check::world::events::links;
+use crate::check::scenario::{former_place_of, node_id};
 use crate::check::world::state::{Disk, Label, Life, OperatorPhase, Stage, WorldState};
+use crate::check::world::{World, links};
 use crate::protocol::election::Stage as ElectionStage;
 use crate::protocol::manual_failover::ManualFailover;
 use crate::state::{NodeState, Peer, Rejoin};
@@ -288,7 +287,7 @@ impl World {
 
     /// Replaces the protocol names of nodes in a text by their names in the scenario.
     pub(crate) fn with_names_in(&self, text: &str) -> String {
-        let ids = (0..self.shape.nodes).map(crate::check::world::node_id);
+        let ids = (0..self.shape.nodes).map(node_id);
         ids.fold(text.into(), |text: String, id| text.replace(id.as_str(), &self.named(&id)))
     }
 

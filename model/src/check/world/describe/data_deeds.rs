@@ -1,15 +1,14 @@
 //! Describes the steps that only a replay can force which holds the replication streams back: those of
 //! streams and data files, and those of a new node at the address of a dead one.
 
-use super::deeds::NO_NEW_ADDRESS;
 use crate::check::scenario::{FaultKind, Incident, ProcessCommand};
+use crate::check::world::describe::deeds::{NO_NEW_ADDRESS, deed_of_fault};
 use crate::check::world::events::addresses::{COPIES_DATA, HEARS_PONG};
 use crate::check::world::events::streams::DataStep;
 use crate::check::world::state::WorldState;
-use crate::check::world::story::deeds::deed_of_fault;
 use crate::check::world::{Move, Step, World};
 
-/// What happens in a step whose [`Deed`](super::deeds::Deed) is `Nothing`. Nodes are positions.
+/// What happens in a step whose [`Deed`](crate::check::world::describe::deeds::Deed) is `Nothing`. Nodes are positions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the fields are named like what they are")]

@@ -23,7 +23,7 @@ fn refused(why: Option<impl Display>) -> String {
     why.map_or(String::new(), |why| format!(" -> refused: {why}"))
 }
 
-pub(super) fn verb(op: Op) -> &'static str {
+pub(crate) fn verb(op: Op) -> &'static str {
     match op {
         Op::Write => "SET",
         Op::Delete => "DEL",
@@ -52,7 +52,7 @@ impl World {
                     }
                     _ => return "?".into(),
                 };
-                let kind = word(crate::check::world::events::links::is_reply(link));
+                let kind = word(crate::check::world::links::is_reply(link));
                 let stays = if stays { "; a duplicate follows" } else { "" };
                 format!(
                     "{to} hears a stale {kind} from {from}{}{}{stays}",
@@ -110,7 +110,7 @@ impl World {
             }
             Move::WaitIsOver { operator } => {
                 let awaited = match self.script_step(s, operator) {
-                    Some(ScriptStep::Wait(condition)) => &condition.text,
+                    Some(ScriptStep::Wait { condition, .. }) => &condition.text,
                     _ => "?",
                 };
                 format!("{} no longer waits: {awaited}", self.operator(operator))
@@ -183,7 +183,7 @@ impl World {
             }
             Move::OperatorRecovers { operator, at } => {
                 let seen = match &self.scripts[usize::from(operator)].lines[usize::from(at)] {
-                    Some(ScriptStep::Wait(condition)) => &condition.text,
+                    Some(ScriptStep::Wait { condition, .. }) => &condition.text,
                     _ => "?",
                 };
                 format!("{} changes its course, because {seen}", self.operator(operator))
@@ -239,7 +239,7 @@ impl World {
     }
 
     /// Names the nodes that the gossip of a heartbeat was chosen to be about, as the end of a sentence.
-    pub(super) fn tell_gossip(&self, header: u32, pick: Pick) -> String {
+    pub(crate) fn tell_gossip(&self, header: u32, pick: Pick) -> String {
         let content = self.contents.headers.get(header);
         let picked = content.picks.iter().enumerate().filter(|(n, _)| self.contents.is_picked(pick, *n));
         let names: Vec<String> = picked.map(|(_, e)| self.named(&e.node).to_string()).collect();
@@ -262,7 +262,7 @@ impl World {
         if self.shape.operators == 1 { "operator".into() } else { format!("operator {}", operator + 1) }
     }
 
-    pub(super) fn script_step(&self, s: &WorldState, operator: u8) -> Option<&ScriptStep> {
+    pub(crate) fn script_step(&self, s: &WorldState, operator: u8) -> Option<&ScriptStep> {
         let who = usize::from(operator);
         self.scripts[who].lines.get(usize::from(s.operators[who].at))?.as_ref()
     }
@@ -372,8 +372,7 @@ impl World {
         }
         for item in s.messages.iter() {
             let (from, to) = self.ends(item.link);
-            let link =
-                if crate::check::world::events::links::is_reply(item.link) { "reply link" } else { "link" };
+            let link = if crate::check::world::links::is_reply(item.link) { "reply link" } else { "link" };
             let _ = writeln!(text, "on the {link} from {from} to {to}: {}", self.tell_item(item.what));
         }
         for (i, t) in s.transfers.iter().enumerate() {

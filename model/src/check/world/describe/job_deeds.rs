@@ -4,12 +4,12 @@
 use crate::check::environment::connections::{EndState, Item};
 use crate::check::properties::Copy;
 use crate::check::scenario::ScriptStep;
+use crate::check::world::cluster::copy;
 use crate::check::world::events::jobs::JobStep;
 use crate::check::world::events::replication::FeedStep;
 use crate::check::world::shell::jobs::ForJobs;
 use crate::check::world::state::{Rest, WorldState};
 use crate::check::world::store::data::{Entry, Labels};
-use crate::check::world::verdict::judge::copy;
 use crate::check::world::{Deed, Move, Step, World};
 use crate::input::Input;
 use crate::migration::{Job, JobCommand, JobEffect, JobInput, JobName, Message, Notice};
@@ -111,7 +111,7 @@ impl Item<Labels> {
 
 impl World {
     /// Describes an entry of a stream, unless it is a report of slots.
-    pub(super) fn described(&self, s: &Rest, entry: &Entry) -> Option<ReplicaEntry> {
+    pub(crate) fn described(&self, s: &Rest, entry: &Entry) -> Option<ReplicaEntry> {
         Some(match entry {
             Entry::Change(change) => {
                 let write = self.write_of(s, *change);

@@ -1,8 +1,8 @@
 //! Lists the steps that need no message, in sections that a search of sets learns one by one.
 
 use crate::check::world::World;
+use crate::check::world::events::sink::Events;
 use crate::check::world::state::Rest;
-use crate::check::world::store::successors::Events;
 
 /// A part of the steps that need no message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

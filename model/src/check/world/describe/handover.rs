@@ -1,14 +1,14 @@
 //! Describes the calls and the records of hand-overs in words.
 
 use super::facts::{Fact, Topic};
-use super::jobs::{slots, tell_outcome};
 use crate::check::world::World;
+use crate::check::world::describe::jobs::{slots, tell_outcome};
 use crate::check::world::state::Rest;
 use crate::migration::{Call, Job, JobInput, MAX_VOTERS, Wait};
 
 impl World {
     /// Describes that a node gets an input of a hand-over.
-    pub(super) fn tell_given(&self, s: &Rest, node: usize, input: &JobInput, is_late: bool) -> String {
+    pub(crate) fn tell_given(&self, s: &Rest, node: usize, input: &JobInput, is_late: bool) -> String {
         let name = self.name(node as u8);
         match input {
             JobInput::Called { from, call } => {
@@ -38,13 +38,13 @@ impl World {
     }
 
     /// Describes a call on its way to a node.
-    pub(super) fn tell_call_to(&self, node: usize, input: &JobInput) -> String {
+    pub(crate) fn tell_call_to(&self, node: usize, input: &JobInput) -> String {
         let JobInput::Called { from, call } = input else { return "?".into() };
         format!("{} from {} to {}", tell_call(call), self.named(from), self.name(node as u8))
     }
 
     /// Returns a fact for each record of a node.
-    pub(super) fn record_facts(&self, s: &Rest, node: usize) -> impl Iterator<Item = Fact> {
+    pub(crate) fn record_facts(&self, s: &Rest, node: usize) -> impl Iterator<Item = Fact> {
         self.records(s, node).iter().map(|record| {
             let value = match (record.outcome(), record.accepted()) {
                 (Some(outcome), _) if record.is_open() => {
@@ -67,7 +67,7 @@ impl World {
     }
 }
 
-pub(super) fn tell_call(call: &Call) -> String {
+pub(crate) fn tell_call(call: &Call) -> String {
     // A ballot is shown as its round and the position of its leader among the voters.
     let number = |ballot: &u64| match (ballot / MAX_VOTERS as u64, ballot % MAX_VOTERS as u64) {
         (0, _) => "ballot 0".to_owned(),
