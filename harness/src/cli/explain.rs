@@ -665,7 +665,7 @@ mod tests {
                 assert!(e.text.contains(part), "{} has no {part}", e.id);
             }
         }
-        assert!(JUDGED.iter().all(|name| property(name).is_some()));
+        assert!(basic_properties().all(|name| property(name).is_some()));
     }
 
     #[test]

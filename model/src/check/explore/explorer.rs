@@ -92,7 +92,7 @@ impl<'a, M: Explorable> Explorer<'a, M> {
 
     /// Sets how many bottom components with several states are reported with a path. The default is
     /// 16.
-    pub fn larger_bottoms(mut self, examples: usize) -> Self {
+    pub(crate) fn larger_bottoms(mut self, examples: usize) -> Self {
         self.larger_bottoms = examples;
         self
     }

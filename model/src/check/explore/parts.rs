@@ -12,12 +12,12 @@ pub struct Pair(pub(super) u64);
 
 impl Pair {
     /// Makes a pair from the numbers of both parts.
-    pub fn new(first: u32, second: u32) -> Self {
+    pub(crate) fn new(first: u32, second: u32) -> Self {
         Pair(u64::from(second) << 32 | u64::from(first))
     }
 
     /// Returns the numbers of both parts.
-    pub fn halves(self) -> [u32; 2] {
+    pub(crate) fn halves(self) -> [u32; 2] {
         [self.0 as u32, (self.0 >> 32) as u32]
     }
 
@@ -63,13 +63,13 @@ impl Parts {
     }
 
     /// Returns the number of an encoding, if it is stored already.
-    pub fn known(&self, part: usize, bytes: &[u8]) -> Option<u32> {
+    pub(crate) fn known(&self, part: usize, bytes: &[u8]) -> Option<u32> {
         self.0[part].known(bytes)
     }
 
     /// Returns the number of an encoding of the first part (0) or the second part (1), and stores
     /// the encoding if it is new.
-    pub fn number(&self, part: usize, bytes: &[u8]) -> u32 {
+    pub(crate) fn number(&self, part: usize, bytes: &[u8]) -> u32 {
         self.0[part].id_of(bytes)
     }
 
@@ -84,7 +84,7 @@ impl Parts {
     }
 
     /// Returns the encoding with this number.
-    pub fn get(&self, part: usize, number: u32) -> &[u8] {
+    pub(crate) fn get(&self, part: usize, number: u32) -> &[u8] {
         self.0[part].get(number).borrow()
     }
 }

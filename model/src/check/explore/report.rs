@@ -249,7 +249,7 @@ impl<M: Explorable> Report<M> {
 impl<M: Explorable> Counterexample<M> {
     /// Returns whether both counterexamples have the same states in the same order, and the same
     /// cycle at the end.
-    pub fn is_same_run(&self, other: &Self) -> bool {
+    pub(crate) fn is_same_run(&self, other: &Self) -> bool {
         let same = |a: &Path<M>, b: &Path<M>| {
             a.start == b.start
                 && a.steps.len() == b.steps.len()

@@ -64,7 +64,7 @@ impl<T> Segments<T> {
 struct Apart<T>(T);
 
 /// Values by key. Entries are numbered in the order in which they were added.
-pub(in crate::check) struct Table<K, V, H = std::hash::DefaultHasher> {
+pub(crate) struct Table<K, V, H = std::hash::DefaultHasher> {
     entries: Segments<(K, V)>,
     /// The indexes, with open addressing. A place contains 32 bits of the hash, and below them the
     /// number of the entry. These bits decide where the search for an entry begins. There is one
@@ -254,7 +254,7 @@ fn vacancy(index: &[AtomicU64], hash: u64) -> usize {
 
 /// A fast hasher for small keys.
 #[derive(Clone, Copy, Default)]
-pub(in crate::check) struct Mix(u64);
+pub(crate) struct Mix(u64);
 
 impl Hasher for Mix {
     #[inline]

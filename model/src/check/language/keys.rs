@@ -54,7 +54,7 @@ pub struct Key {
 }
 
 impl Key {
-    /// Names the table of the key for a reader. [`Self::table`] keeps its released values.
+    /// Names the table of the key for a reader. [`Self::table`] is what `check --explain` prints.
     pub fn place(&self) -> &str {
         if self.table == "a scenario" { "a world file" } else { self.table }
     }

@@ -12,7 +12,7 @@ use super::{Cluster, Violation};
 /// L1 SlotEventuallyOwned: every slot is claimed by exactly one running master. A slot whose owner
 /// is down for good is excused. If no node claims a slot for itself, the slot has no owner, and is
 /// not excused.
-pub fn l1_slot_owned(c: &Cluster<'_>) -> Violation {
+pub(crate) fn l1_slot_owned(c: &Cluster<'_>) -> Violation {
     let slots = c.nodes.first().map_or(0, |n| n.state.slot_count());
     let lost = |slot: &Slot| c.owner(*slot).is_some_and(|i| c.dead.contains(&c.nodes[i].state.me()));
     (0..slots).map(Slot::new).filter(|slot| !lost(slot)).find_map(|slot| {
@@ -33,7 +33,7 @@ pub fn l1_slot_owned(c: &Cluster<'_>) -> Violation {
 
 /// L2 ViewConvergence: all running nodes agree on the owner of each slot and on the config epoch of
 /// each master.
-pub fn l2_views_converge(c: &Cluster<'_>) -> Violation {
+pub(crate) fn l2_views_converge(c: &Cluster<'_>) -> Violation {
     let first = c.live().next()?;
     c.live().find_map(|other| {
         let slots = (0..first.state.slot_count()).map(Slot::new);
@@ -64,7 +64,7 @@ pub fn l2_views_converge(c: &Cluster<'_>) -> Violation {
 }
 
 /// L3 EpochsDistinct: all masters have different config epochs.
-pub fn l3_epochs_distinct(c: &Cluster<'_>) -> Violation {
+pub(crate) fn l3_epochs_distinct(c: &Cluster<'_>) -> Violation {
     let mut seen: BTreeMap<Epoch, &str> = BTreeMap::new();
     c.live().filter(|n| n.state.myself().is_master()).find_map(|n| {
         let epoch = n.state.myself().config_epoch;
@@ -74,7 +74,7 @@ pub fn l3_epochs_distinct(c: &Cluster<'_>) -> Violation {
 
 /// L4 FailoverCompletes: no running replica follows a master with slots that is down for good. This
 /// is required only while a majority of the voting masters runs.
-pub fn l4_failover_completes(c: &Cluster<'_>) -> Violation {
+pub(crate) fn l4_failover_completes(c: &Cluster<'_>) -> Violation {
     let voters = c.voters();
     if !c.has_majority() {
         return None;
@@ -90,7 +90,7 @@ pub fn l4_failover_completes(c: &Cluster<'_>) -> Violation {
 /// L5 MigrationStateClears: if exactly one running node claims a slot, the slot is not open at any
 /// node. What other nodes believe of the owner does not count: a node that never ends its import
 /// may believe in a wrong owner forever.
-pub fn l5_migration_clears(c: &Cluster<'_>) -> Violation {
+pub(crate) fn l5_migration_clears(c: &Cluster<'_>) -> Violation {
     c.live().find_map(|n| {
         let has_one_claimer = |slot: Slot| {
             c.live().filter(|m| m.state.owner(slot).is_some_and(|p| p.id == m.state.me())).count() == 1
@@ -103,7 +103,7 @@ pub fn l5_migration_clears(c: &Cluster<'_>) -> Violation {
 }
 
 /// L6 FailClears: no running node marks another running node PFAIL or FAIL.
-pub fn l6_fail_clears(c: &Cluster<'_>) -> Violation {
+pub(crate) fn l6_fail_clears(c: &Cluster<'_>) -> Violation {
     c.live().find_map(|n| {
         let down =
             n.state.peers().iter().find(|p| {
@@ -117,7 +117,7 @@ pub fn l6_fail_clears(c: &Cluster<'_>) -> Violation {
 
 /// L7 ForgottenStaysOut: no other running node knows a node that operators have removed from every
 /// table.
-pub fn l7_forgotten_stays_out(c: &Cluster<'_>) -> Violation {
+pub(crate) fn l7_forgotten_stays_out(c: &Cluster<'_>) -> Violation {
     c.live().find_map(|n| {
         let gone = c.forgotten.iter().find(|id| **id != n.state.me() && n.state.peer(id).is_some())?;
         let name = c.position(gone).map_or("a node", |i| c.nodes[i].name);

@@ -20,18 +20,16 @@ use crate::state::NodeState;
 use crate::types::id::NodeId;
 use crate::types::slot::Slot;
 
-pub use liveness::{
+pub(crate) use liveness::{
     l1_slot_owned, l2_views_converge, l3_epochs_distinct, l4_failover_completes, l5_migration_clears,
     l6_fail_clears, l7_forgotten_stays_out,
 };
-pub use safety::{
+pub(crate) use safety::{
     s1_epoch_owner_unique, s6_acked_key_reachable, s7_key_on_one_side, s8_no_resurrection, s11_role_sanity,
     s12_shard_one_primary, s13_no_foreign_merge, s14_multi_key_atomic,
 };
-pub use steps::{
-    s4_epoch_monotone, s5_applies, s5_fail_quorum, s9_no_stale_owner_serve, s10_delete_only_if_handed_over,
-    s15_promise_kept,
-};
+pub use steps::{s4_epoch_monotone, s5_applies, s5_fail_quorum, s9_no_stale_owner_serve};
+pub(crate) use steps::{s10_delete_only_if_handed_over, s15_promise_kept};
 
 /// A cluster at one moment.
 #[derive(Clone, Debug)]
@@ -140,12 +138,12 @@ pub fn voters_among<'a>(states: impl Iterator<Item = &'a NodeState> + Clone) -> 
 
 impl Cluster<'_> {
     /// Returns the position of the node with this name in the protocol.
-    pub fn position(&self, id: &NodeId) -> Option<usize> {
+    pub(crate) fn position(&self, id: &NodeId) -> Option<usize> {
         self.nodes.iter().position(|n| n.state.me() == *id)
     }
 
     /// Returns only the nodes of one cluster, with their copies of keys.
-    pub fn only(&self, cluster: &str) -> Self {
+    pub(crate) fn only(&self, cluster: &str) -> Self {
         let here = |i: &usize| self.nodes[*i].cluster == cluster;
         let keys = self.keys.iter().map(|key| {
             let copies = (0..self.nodes.len()).filter(here).map(|i| key.copies[i]).collect();
@@ -163,7 +161,7 @@ impl Cluster<'_> {
     /// Returns the position of the legitimate node for a slot. Of all running nodes that claim the
     /// slot for themselves, it is the one with the greatest config epoch. If two have the same
     /// epoch, it is the one with the greater name: the other node will take a new epoch.
-    pub fn legitimate(&self, slot: Slot) -> Option<usize> {
+    pub(crate) fn legitimate(&self, slot: Slot) -> Option<usize> {
         let claims = |n: &NodeView<'_>| n.live && n.state.owner(slot).is_some_and(|p| p.id == n.state.me());
         let rank = |i: &usize| (self.nodes[*i].state.myself().config_epoch, self.nodes[*i].state.me());
         (0..self.nodes.len()).filter(|&i| claims(&self.nodes[i])).max_by_key(rank)
@@ -176,7 +174,7 @@ impl Cluster<'_> {
     }
 
     /// Returns the masters that may vote: those that own a slot, whether they run or not.
-    pub fn voters(&self) -> BTreeSet<NodeId> {
+    pub(crate) fn voters(&self) -> BTreeSet<NodeId> {
         voters_among(self.nodes.iter().map(|n| n.state))
     }
 

@@ -8,7 +8,7 @@ use super::{Cluster, Copy, Found, KeyView, Violation};
 
 /// S1 EpochOwnerUnique: no two running masters claim the same slot for themselves with the same
 /// config epoch.
-pub fn s1_epoch_owner_unique(c: &Cluster<'_>) -> Violation {
+pub(crate) fn s1_epoch_owner_unique(c: &Cluster<'_>) -> Violation {
     let claims = |i: usize, slot: Slot| {
         let n = &c.nodes[i];
         let mine = n.live
@@ -29,7 +29,7 @@ pub fn s1_epoch_owner_unique(c: &Cluster<'_>) -> Violation {
 
 /// S6 AckedKeyReachable: a GET at any running node finds a key with its last value, if the key was
 /// written and not deleted since.
-pub fn s6_acked_key_reachable(c: &Cluster<'_>) -> Violation {
+pub(crate) fn s6_acked_key_reachable(c: &Cluster<'_>) -> Violation {
     c.keys.iter().filter(|k| k.written).find_map(|key| {
         live(c).find_map(|start| match c.get(start, key) {
             Found::Value(Copy::Latest) => None,
@@ -39,7 +39,7 @@ pub fn s6_acked_key_reachable(c: &Cluster<'_>) -> Violation {
 }
 
 /// S7 KeyOnOneSide: at most one running master has a copy of a key.
-pub fn s7_key_on_one_side(c: &Cluster<'_>) -> Violation {
+pub(crate) fn s7_key_on_one_side(c: &Cluster<'_>) -> Violation {
     c.keys.iter().find_map(|key| {
         let holders: Vec<&str> = live(c)
             .filter(|&i| key.copies[i].is_some() && c.nodes[i].state.myself().is_master())
@@ -51,7 +51,7 @@ pub fn s7_key_on_one_side(c: &Cluster<'_>) -> Violation {
 
 /// S8 NoResurrection: after the deletion of a key was acknowledged, no GET finds an old value of
 /// it.
-pub fn s8_no_resurrection(c: &Cluster<'_>) -> Violation {
+pub(crate) fn s8_no_resurrection(c: &Cluster<'_>) -> Violation {
     c.keys.iter().filter(|k| !k.written).find_map(|key| {
         live(c).find_map(|start| match c.get(start, key) {
             Found::Value(Copy::Old) => {
@@ -64,7 +64,7 @@ pub fn s8_no_resurrection(c: &Cluster<'_>) -> Violation {
 
 /// S11 RoleSanity: a replica owns no slots, and the node that it follows is a master by its own
 /// state.
-pub fn s11_role_sanity(c: &Cluster<'_>) -> Violation {
+pub(crate) fn s11_role_sanity(c: &Cluster<'_>) -> Violation {
     c.live().filter(|n| n.state.myself().is_replica()).find_map(|n| {
         let me = n.state.myself();
         if me.slot_count > 0 {
@@ -76,7 +76,7 @@ pub fn s11_role_sanity(c: &Cluster<'_>) -> Violation {
 }
 
 /// S12 ShardOnePrimary: in each shard at most one running node is a master with slots.
-pub fn s12_shard_one_primary(c: &Cluster<'_>) -> Violation {
+pub(crate) fn s12_shard_one_primary(c: &Cluster<'_>) -> Violation {
     let primaries = || c.live().filter(|n| n.state.myself().is_voting());
     primaries().enumerate().find_map(|(n, one)| {
         let other = primaries().skip(n + 1).find(|other| other.shard == one.shard)?;
@@ -86,7 +86,7 @@ pub fn s12_shard_one_primary(c: &Cluster<'_>) -> Violation {
 
 /// S13 NoForeignMerge: no node has a node of another cluster in its table, unless an operator
 /// introduced them. A node in handshake does not count, because its name is not known yet.
-pub fn s13_no_foreign_merge(c: &Cluster<'_>) -> Violation {
+pub(crate) fn s13_no_foreign_merge(c: &Cluster<'_>) -> Violation {
     c.live().find_map(|n| {
         let known = n.state.peers().iter().filter(|p| !p.in_handshake());
         let foreign = |i: &usize| c.nodes[*i].cluster != n.cluster;
@@ -98,7 +98,7 @@ pub fn s13_no_foreign_merge(c: &Cluster<'_>) -> Violation {
 /// S14 MultiKeyAtomic: no node runs a command on several keys of a slot while one of the keys is on
 /// the other side of a migration. That means: the node lacks this key, and another node at which
 /// the slot is open has its last value. It makes no difference whether the client sends ASKING.
-pub fn s14_multi_key_atomic(c: &Cluster<'_>) -> Violation {
+pub(crate) fn s14_multi_key_atomic(c: &Cluster<'_>) -> Violation {
     let slots: std::collections::BTreeSet<Slot> = c.keys.iter().map(|k| k.slot).collect();
     let open = |n: &super::NodeView<'_>, slot: Slot| {
         n.state.migrating().contains_key(&slot) || n.state.importing().contains_key(&slot)

@@ -120,7 +120,7 @@ pub fn s9_no_stale_owner_serve(s: &NodeStep<'_>) -> Violation {
 /// no latest value that is needed. The latest value must be at the node that is legitimate for the
 /// slot, or at the node to which the legitimate node redirects with ASK. `before` and `after` are
 /// the cluster before and after the step, and `at` is the position of the node.
-pub fn s10_delete_only_if_handed_over(
+pub(crate) fn s10_delete_only_if_handed_over(
     s: &NodeStep<'_>,
     before: &Cluster<'_>,
     after: &Cluster<'_>,
@@ -149,7 +149,7 @@ pub fn s10_delete_only_if_handed_over(
 /// S15 PromiseKept: a master that starts again owns each slot that it owned when it ended. Its own
 /// config epoch is not lower, and the epoch of its last vote is not lower. It may have lost what it
 /// had learned of other nodes.
-pub fn s15_promise_kept(s: &NodeStep<'_>) -> Violation {
+pub(crate) fn s15_promise_kept(s: &NodeStep<'_>) -> Violation {
     let (old, new) = (s.before.myself(), s.after.myself());
     if s.input.is_some() || !old.is_master() {
         return None;

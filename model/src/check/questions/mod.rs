@@ -19,7 +19,7 @@ pub use condition::Condition;
 pub(crate) use condition::{Moment, NULL, STRANGER};
 pub use explain::{all_names, explain};
 pub(crate) use names::Fact;
-pub use names::{GLOBALS, NAMES, Name, Type};
+pub use names::{NAMES, Name, Type};
 pub(crate) use states::{States, found_number};
 
 /// Asks whether a state can be reached. The answer is the shortest path to it, or no.

@@ -36,7 +36,7 @@ const FOUND: &[&str] = &["nil", "latest", "old", "foreign", "no answer"];
 
 impl Type {
     /// Returns the type in words.
-    pub fn in_words(self) -> &'static str {
+    pub(crate) fn in_words(self) -> &'static str {
         match self {
             Self::Bool => "true or false",
             Self::Number => "number",
@@ -334,7 +334,7 @@ pub const NAMES: &[Name] = {
 
 /// Names that stand alone, and expressions over sets of nodes, keys or slots; each with its
 /// explanation.
-pub const GLOBALS: &[(&str, &str)] = &[
+pub(crate) const GLOBALS: &[(&str, &str)] = &[
     ("A", "The node with this name. A name that is no plain word is written `node(\"a-1\")`."),
     ("k", "The key with this name, or `key(\"k\")`."),
     ("operator(1)", "The first operator."),

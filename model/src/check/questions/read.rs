@@ -363,7 +363,7 @@ fn form(name: &Name) -> String {
 
 impl Name {
     /// Returns how the name is written, with its brackets.
-    pub fn form(&self) -> String {
+    pub(crate) fn form(&self) -> String {
         form(self)
     }
 }

@@ -98,7 +98,7 @@ impl Condition {
 
     /// Returns whether the result depends on which writes count as acknowledged. In a world with S6m,
     /// a write whose loss is excused does not count from then on.
-    pub fn reads_writes(&self) -> bool {
+    pub(crate) fn reads_writes(&self) -> bool {
         self.reads(&WRITES)
     }
 

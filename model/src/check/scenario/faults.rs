@@ -28,7 +28,7 @@ pub struct BudgetSpec {
 }
 
 /// The greatest number of fault budgets in one world, all kinds together.
-pub const MAX_BUDGETS: usize = 16;
+pub(crate) const MAX_BUDGETS: usize = 16;
 
 impl From<u8> for Budgets {
     fn from(times: u8) -> Self {

@@ -2,7 +2,7 @@
 //! and the words of its steps. Parsing, budgets, counterexamples and advice follow from the row.
 //!
 //! A new kind needs a row here, its steps in a file of `world/events`, and their call in
-//! `world/events/faults.rs`. A live replay refuses its steps until `world/story/deeds.rs` says how
+//! `world/events/faults.rs`. A live replay refuses its steps until `world/describe/deeds.rs` says how
 //! real nodes take them.
 
 use serde::{Deserialize, Serialize};

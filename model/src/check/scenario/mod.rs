@@ -45,8 +45,8 @@ pub use directives::DirectiveSpec;
 pub(super) use epochs::EPOCH_ORDER;
 pub(crate) use expect::is_basic_property;
 pub use expect::{Expect, basic_properties};
-pub(crate) use faults::{Account, link_bit};
-pub use faults::{BudgetSpec, Budgets, MAX_BUDGETS};
+pub(crate) use faults::{Account, MAX_BUDGETS, link_bit};
+pub use faults::{BudgetSpec, Budgets};
 pub(super) use fields::{from_table, is_default};
 pub use key::{Initially, KeySpec};
 pub use kinds::Faults;
@@ -64,11 +64,11 @@ pub const BUILT_IN: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/built_
 /// because a state keeps them in small arrays.
 pub const MAX_NODES: usize = 7;
 /// The greatest number of keys: see [`MAX_NODES`].
-pub const MAX_KEYS: usize = 4;
+pub(crate) const MAX_KEYS: usize = 4;
 /// The greatest number of clients: see [`MAX_NODES`].
-pub const MAX_CLIENTS: usize = 3;
+pub(crate) const MAX_CLIENTS: usize = 3;
 /// The greatest number of operators: see [`MAX_NODES`].
-pub const MAX_OPERATORS: usize = 3;
+pub(crate) const MAX_OPERATORS: usize = 3;
 
 /// A world as a user describes it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]

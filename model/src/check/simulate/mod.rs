@@ -55,7 +55,7 @@ use run::Run;
 
 pub use measure::{Figure, Second};
 pub use plan::Experiment;
-pub use settings::{MAX_FLYING_BYTES, MAX_NODES, MAX_TABLE_BYTES, MAX_ZONE_NODES, Settings, SimulationError};
+pub use settings::{Settings, SimulationError};
 pub use setup::{LiveNode, Setup, Size};
 pub use shrink::{Parts, Story};
 pub use story::Line;
@@ -110,7 +110,7 @@ pub struct Violated {
 ///
 /// # Errors
 /// If a setting is beyond its limits, the experiment has an [obstacle](Experiment::obstacle), or a run
-/// reaches [`MAX_FLYING_BYTES`].
+/// has too many bytes under way.
 pub fn simulate(
     setup: &Setup,
     settings: &Settings,

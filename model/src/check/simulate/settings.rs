@@ -6,14 +6,14 @@ pub(super) const MILLI: Micros = 1_000;
 pub(super) const SECOND: Micros = 1_000_000;
 
 /// The greatest number of nodes.
-pub const MAX_NODES: usize = 1_024;
+pub(crate) const MAX_NODES: usize = 1_024;
 /// The greatest number of nodes when a zone is lost. Each node keeps a failure report of each master
 /// about each lost node, so the memory grows with the third power of the size.
-pub const MAX_ZONE_NODES: usize = 300;
+pub(crate) const MAX_ZONE_NODES: usize = 300;
 /// The greatest estimate of the memory for the tables of all nodes, in bytes.
-pub const MAX_TABLE_BYTES: u64 = 5 << 30;
+pub(crate) const MAX_TABLE_BYTES: u64 = 5 << 30;
 /// The greatest size of all messages that are under way at one moment, in bytes on the wire.
-pub const MAX_FLYING_BYTES: u64 = 2 << 30;
+pub(crate) const MAX_FLYING_BYTES: u64 = 2 << 30;
 /// The longest time that the keys of a rebalance may take, in days.
 pub(super) const MAX_COPY_DAYS: u64 = 30;
 

@@ -301,7 +301,7 @@ pub(crate) enum Move {
 }
 
 /// The name of the bound that is reported if steps were left out ([`World::without`]).
-pub const LEFT_OUT: &str = "steps that were left out";
+pub(crate) const LEFT_OUT: &str = "steps that were left out";
 
 /// What happens in a step, and what the step is worth for liveness.
 pub(super) type Doing = (Move, StepKind);

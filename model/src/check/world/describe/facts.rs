@@ -61,7 +61,7 @@ impl List {
 
 impl World {
     /// Returns the facts of a state.
-    pub fn scene(&self, s: &WorldState) -> Scene {
+    pub(crate) fn scene(&self, s: &WorldState) -> Scene {
         let mut subjects = Vec::new();
         for node in 0..self.shape.nodes {
             subjects.push((self.scenario.nodes[node].name.clone(), self.node_facts(s, node)));

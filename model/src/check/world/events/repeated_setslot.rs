@@ -19,11 +19,6 @@ use crate::check::world::{Move, Step, World};
 use crate::state::NodeState;
 
 impl World {
-    /// Returns whether the master of a replica waits for it before it executes a SETSLOT.
-    pub fn is_online(&self, s: &WorldState, replica: usize) -> bool {
-        self.online_master(s, replica).is_some()
-    }
-
     /// Returns the master and the words of the command, if a replica repeats a SETSLOT in this step.
     pub fn repeated_command(&self, s: &WorldState, step: &Step) -> Option<(usize, String)> {
         let Move::Repeats { operator, .. } = step.what else { return None };

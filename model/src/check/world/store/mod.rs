@@ -1,4 +1,4 @@
-//! Storage and speed: interned nodes and messages, and memoised steps. Nothing here changes which
+//! Storage and speed: interned nodes and messages, and memoised steps of nodes. Nothing here changes which
 //! states a world has.
 
 pub(super) mod contents;

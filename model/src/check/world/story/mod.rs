@@ -123,7 +123,7 @@ impl World {
     }
 
     /// Describes what happens in a step, as a story has it.
-    pub fn text_of(&self, from: &WorldState, step: &super::Step) -> String {
+    pub(crate) fn text_of(&self, from: &WorldState, step: &super::Step) -> String {
         let waited = match step.what {
             Move::Parked { link, .. } | Move::Message { link, .. } | Move::Lose { link, .. } => {
                 format!(", on {}", self.connection_of(link))
@@ -134,7 +134,7 @@ impl World {
     }
 
     /// Describes a step with its changes and messages.
-    pub fn event(&self, from: &WorldState, step: &PathStep<Self>) -> Event {
+    pub(crate) fn event(&self, from: &WorldState, step: &PathStep<Self>) -> Event {
         let scene = self.scene(&step.state);
         let (mut changes, sent) = self.scene(from).changes(&scene);
         self.add_job_ends((from, &step.state), step.action.what, &mut changes);
@@ -275,7 +275,7 @@ impl Story {
 
 impl Event {
     /// Returns the changes and the sent messages, with a line for each subject and each message.
-    pub fn details(&self) -> Vec<String> {
+    pub(crate) fn details(&self) -> Vec<String> {
         let changes = self.changes.iter().map(|(subject, changes)| {
             let changes: Vec<String> = changes.iter().map(Change::to_string).collect();
             format!("{subject}: {}", changes.join(", "))

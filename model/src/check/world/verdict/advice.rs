@@ -6,7 +6,7 @@ use crate::check::world::store::edit::Bound;
 
 impl World {
     /// Returns a sentence for each capacity that has cut a search off. It names the key to change.
-    pub fn advice_on_bounds(&self, report: &Report<Self>) -> Vec<String> {
+    pub(crate) fn advice_on_bounds(&self, report: &Report<Self>) -> Vec<String> {
         let options = &self.scenario.options;
         let raise = |what: &str, key: &str, now: u64| {
             format!("{what} than `{key}` allows, which is {now}; raise it in [options]")
