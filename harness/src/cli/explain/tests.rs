@@ -1,10 +1,9 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use slotproof_model::check::scenario::PROPERTIES as JUDGED;
 
 use slotproof_model::check::meanings::property_in_words;
-use slotproof_model::check::scenario::{Expect, Scenario};
+use slotproof_model::check::scenario::{Expect, Scenario, basic_properties};
 
 use super::entries::{FINDINGS, is_number, property};
 use super::rules::in_words;
@@ -59,7 +58,7 @@ fn every_entry_has_each_part() {
         assert_ne!(property_in_words(e.id), e.id, "each property has a short meaning");
         // `[expect]` cannot name S20. `proofs/tests/handover.rs` shows that worlds judge it.
         // `proofs/tests/faults.rs` shows that for the properties of reads.
-        let is_listed = JUDGED.contains(&e.id) || ["S20", "S21", "S22"].contains(&e.id);
+        let is_listed = basic_properties().any(|it| it == e.id) || ["S20", "S21", "S22"].contains(&e.id);
         assert!(is_listed || is_judged_if_named(e.id), "{} is judged", e.id);
     }
     for e in entries(HAZARDS) {
@@ -67,7 +66,7 @@ fn every_entry_has_each_part() {
             assert!(e.text.contains(part), "{} has no {part}", e.id);
         }
     }
-    assert!(JUDGED.iter().all(|name| property(name).is_some()));
+    assert!(basic_properties().all(|name| property(name).is_some()));
 }
 
 #[test]

@@ -2,8 +2,9 @@
 
 use toml::de::Error;
 
-use super::{Key, TABLES, explain, keys, table_at};
-use crate::check::scenario::{FaultKind, nearest};
+use super::keys::{Key, TABLES, explain, keys, table_at};
+use super::versions::MOVED_BUDGETS;
+use crate::check::scenario::nearest;
 
 /// What to do about some errors of syntax. Each line has the beginning of the message.
 const HINTS: [(&str, &str); 5] = [
@@ -24,7 +25,7 @@ const MAX_QUOTES: usize = 32;
 const NO_RANGES: &str = "There are no ranges: a list names each number, as in `[0, 1, 2]`";
 
 /// Describes an error in a scenario file, and says what belongs at this place.
-pub(in crate::check) fn mistake(file: &str, error: &Error) -> String {
+pub(super) fn mistake(file: &str, error: &Error) -> String {
     let (text, message, path) = (error.to_string(), error.message(), path_of(error));
     let mut path: Vec<&str> = path.split('.').filter(|key| !key.is_empty()).collect();
     // The message follows the line of the file, or the path follows the message.
@@ -38,12 +39,12 @@ pub(in crate::check) fn mistake(file: &str, error: &Error) -> String {
         let meant = OTHER_WORDS.iter().find(|(word, _)| *word == unknown).map_or(unknown, |(_, key)| *key);
         nearest(if of_table().any(|key| key == meant) { meant } else { unknown }, of_table())
     });
-    if let Some(kind) = FaultKind::OF_DIRECTIVES
-        .iter()
-        .find(|it| path.first() == Some(&"faults") && unknown == Some(it.key()))
+    if let Some(key) =
+        unknown.filter(|key| path == ["directives"] && MOVED_BUDGETS.iter().any(|it| it.key() == *key))
     {
-        let table = format!("[[directives]]\nnodes = [\"A\"]\n{} = 1", kind.key());
-        return format!("{text}\nThis budget stands in a table that names its nodes:\n{table}\n");
+        return format!(
+            "{text}\nSince version 3 this budget stands in [faults]: {key} = {{ times = 1, nodes = [\"A\"] }}\n"
+        );
     }
     let hint =
         HINTS.iter().find(|(start, _)| message.starts_with(start)).map(|(_, hint)| (*hint).to_string());
@@ -169,7 +170,7 @@ fn path_in(text: &str) -> Option<&str> {
 /// Finds the line of a file that a mistake is about, counted from 1. If the message ends with the
 /// path of a key, it is a line that sets this key. Otherwise it is the first line that contains
 /// something that the message quotes. A line that has the quoted text as a whole value comes first.
-pub(in crate::check) fn line_of(file: &str, message: &str) -> Option<usize> {
+pub(super) fn line_of(file: &str, message: &str) -> Option<usize> {
     let key = path_in(message).and_then(|path| path.rsplit('.').next());
     let quoted: Vec<&str> = message.split(['"', '`']).skip(1).step_by(2).take(MAX_QUOTES).collect();
     let line_with = |is_it: &dyn Fn(&str) -> bool| file.lines().position(is_it).map(|at| at + 1);

@@ -5,7 +5,7 @@
 //! These techniques keep the number of states small, and the results exact:
 //! - **Parked headers.** No step sends a heartbeat. Instead, one step delivers the sender's
 //!   *current* header, if no message is on the link. Only a stale header can wait on a link. The
-//!   scenario limits their number with `stale_headers` (`links.rs`).
+//!   scenario limits their number with `stale_headers` (`events/links.rs`).
 //! - **Interned contents, remembered steps** (`contents.rs`). A state consists of numbers.
 //! - **Labels instead of values** (`clients.rs`). A copy of a key is the last acknowledged value,
 //!   an older one, or one that was written at a node that was not legitimate.
@@ -13,19 +13,25 @@
 //! No rule of the protocol is written here: clients route with [`crate::RouteTable::route`], and
 //! MIGRATE decides with [`crate::migrate::Transfer`].
 
+mod acted;
+mod ballots;
+mod cluster;
+mod describe;
 mod events;
 mod extension;
-mod hunt;
 mod init;
+pub(super) mod links;
 mod names;
-mod reduce;
-mod sample;
-mod sets;
-mod shell;
-mod state;
-mod store;
+pub(super) mod reduce;
+pub(super) mod sample;
+pub(super) mod shell;
+pub(super) mod state;
+pub(super) mod store;
 mod story;
+mod successors;
+mod tried;
 mod verdict;
+mod violations;
 
 use std::cell::RefCell;
 use std::panic::{RefUnwindSafe, UnwindSafe};
@@ -40,47 +46,49 @@ use super::scenario::{
     Account, Client, FaultKind, Incident, MAX_BUDGETS, MAX_NODES, ProcessCommand, Scenario, ScenarioError,
 };
 
+pub use describe::Arrow;
+pub use describe::data_deeds::{DataDeed, StreamProgress};
+pub use describe::deeds::{Deed, Letter};
+pub use describe::facts::{Change, Fact, Scene, Topic};
+pub use describe::job_deeds::{JobConnection, JobDeed, JobItem, ReplicaEntry};
+pub(super) use events::calls::FirstNews;
+pub(super) use events::queries::Answer;
+pub(super) use events::sink::{Events, Happening, Hop, Sink};
 pub use extension::{ClusterStep, Extension, Reads};
-pub(super) use hunt::Walks;
-pub use reduce::order::{PartialOrder, Reduction};
-pub use sets::Unfinished;
-pub(crate) use shell::node_id;
+use links::target;
 use shell::{In, Outcome, Pick, Sent};
 pub use state::WorldState;
 use state::{Life, OperatorPhase, Shape};
 use store::contents::Contents;
 use store::edit::{Bound, Next, Only, Removal};
-use store::successors::{Events, Hop, Memory};
-pub use story::data_deeds::{DataDeed, StreamProgress};
-pub use story::deeds::{Deed, Letter};
-pub use story::facts::{Change, Fact, Scene, Topic};
-pub use story::job_deeds::{JobConnection, JobDeed, JobItem, ReplicaEntry};
 pub use story::sequence::{Channel, Interaction, Participant, SentAt, Sequence, Transmission};
-pub use story::{Arrow, Event, LEGEND, Story};
+pub use story::{Event, LEGEND, Story};
+use successors::Memory;
+pub(super) use successors::sections::Section;
 pub use verdict::findings::Findings;
 pub use verdict::for_stateright::COMPLETE;
-pub use verdict::judge::judge_nodes;
 pub use verdict::judged::{Judged, Standing};
 pub use verdict::unasked::ReadResult;
+pub use violations::judge_nodes;
 
 /// A scenario, ready to be explored.
 pub struct World {
-    scenario: Scenario,
-    contents: Contents,
+    pub(super) scenario: Scenario,
+    pub(super) contents: Contents,
     /// The streams and data files, if the scenario asks for them.
     store: store::data::DataStore,
     /// The connections of jobs and the streams of replicas.
     traffics: Interner<store::traffic::Traffic, Mix>,
     pub(super) scripts: Vec<super::environment::scripts::Scripts>,
-    shape: Shape,
+    pub(super) shape: Shape,
     /// The nodes that may be suspected, as bits.
     suspectable: u8,
     /// Whether some node looks for a peer at the address of another.
     recycled: bool,
     /// The ways in which exchangeable nodes may change places.
-    symmetry: Option<reduce::symmetry::Symmetry>,
+    pub(super) symmetry: Option<reduce::symmetry::Symmetry>,
     /// Where each fault budget may be spent.
-    accounts: Vec<Account>,
+    pub(super) accounts: Vec<Account>,
     /// The budgets before any fault.
     full_budgets: [u8; MAX_BUDGETS],
     clients: Vec<Client>,
@@ -89,15 +97,15 @@ pub struct World {
     /// Whether writes are excused that a replica did not have when it replaced its master (S6m).
     excuses: bool,
     questions: Vec<Question>,
-    initial: Vec<WorldState>,
-    tried: verdict::tried::Tried,
+    pub(super) initial: Vec<WorldState>,
+    pub(super) tried: tried::Tried,
     /// Steps whose description contains one of these texts are not taken.
-    left_out: Vec<String>,
+    pub(super) left_out: Vec<String>,
     /// The rule and the properties of another crate.
-    own: extension::Own,
+    pub(super) own: extension::Own,
     for_stateright: verdict::for_stateright::ForStateright,
     /// The greatest number of states that a story searches for an end without violation.
-    max_searched: usize,
+    pub(super) max_searched: usize,
     /// The number of this world. [`LAST`] uses it to tell worlds apart.
     identity: u64,
 }
@@ -113,7 +121,7 @@ pub struct Step {
     pub index: u16,
     /// What happens. Steps with an equal `what` may differ in the headers that are left behind, or
     /// in what a crash leaves on a link.
-    what: Move,
+    pub(super) what: Move,
     /// The properties of steps that it may violate, as bits for
     /// [`Property::judges`](super::explore::Property::judges).
     pub wrong: u8,
@@ -293,10 +301,10 @@ pub(crate) enum Move {
 }
 
 /// The name of the bound that is reported if steps were left out ([`World::without`]).
-pub const LEFT_OUT: &str = "steps that were left out";
+pub(crate) const LEFT_OUT: &str = "steps that were left out";
 
 /// What happens in a step, and what the step is worth for liveness.
-type Doing = (Move, StepKind);
+pub(super) type Doing = (Move, StepKind);
 
 /// All steps of a state.
 type Expansion = Arc<Vec<(Step, Taken<WorldState>)>>;
@@ -350,7 +358,7 @@ impl World {
         state.nodes[node].life == Life::Up
     }
 
-    fn expand(&self, s: &WorldState) -> Expansion {
+    pub(super) fn expand(&self, s: &WorldState) -> Expansion {
         let known = LAST.with_borrow(|last| match last {
             Some((world, state, all)) if *world == self.identity && state == s => Some(Arc::clone(all)),
             _ => None,
@@ -498,7 +506,7 @@ impl World {
         for peer in (0..self.shape.nodes).filter(|p| outcome.closed >> p & 1 == 1) {
             next.set_ping_lost(node, peer, false);
             for link in self.connection(node, peer).into_iter().chain(self.connection(peer, node)) {
-                if events::links::target(link) == node {
+                if target(link) == node {
                     next.remove(Removal::Behind(link, 0));
                 }
             }

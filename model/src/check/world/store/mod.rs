@@ -1,17 +1,14 @@
-//! Storage and speed: interned nodes and messages, and memoised steps. Nothing here changes which
+//! Storage and speed: interned nodes and messages, and memoised steps of nodes. Nothing here changes which
 //! states a world has.
 
 pub(super) mod contents;
 pub(super) mod data;
-pub(super) mod direct;
-pub(super) mod edit;
+pub(in crate::check) mod edit;
 pub(super) mod few;
-pub(super) mod memo;
-pub(super) mod messages;
+pub(in crate::check) mod memo;
+pub(in crate::check) mod messages;
 pub(super) mod nodes_conf;
-pub(super) mod reads;
-mod search;
-pub(super) mod successors;
-pub(super) mod tables;
+pub(in crate::check) mod parts;
+pub(in crate::check) mod reads;
+pub(in crate::check) mod tables;
 pub(super) mod traffic;
-pub(super) mod travel;

@@ -1,26 +1,19 @@
 //! Tells a counterexample as a story: what happens in each step, on which connection, and what it
 //! changes. The transcript and the pictures are made from it.
 
-mod data;
-pub(super) mod data_deeds;
-pub(super) mod deeds;
-pub(super) mod facts;
 mod fixed_names;
-mod handover;
 mod itf;
-pub(super) mod job_deeds;
-mod jobs;
-pub(super) mod print;
 pub(super) mod sequence;
 
 use std::collections::HashSet;
 use std::fmt;
 
 use super::super::explore::{Counterexample, Explorable, Path, PathStep, StepKind, Taken};
-use super::events::links::{is_reply, link, source, target};
+use super::describe::Arrow;
 use super::{Move, World, WorldState};
 use crate::check::meanings::property_as_subject;
-use facts::{Change, Fact, Scene, Topic};
+use crate::check::world::describe::facts::{Change, Fact, Scene, Topic};
+use crate::check::world::links::{is_reply, link, source, target};
 
 /// An explanation of the words in a transcript.
 pub const LEGEND: &str = "\
@@ -69,19 +62,6 @@ pub struct Event {
     pub sent: Vec<String>,
     /// The facts after the step.
     pub scene: Scene,
-}
-
-/// A message between two nodes, by their positions.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Arrow {
-    /// The node that sent it.
-    pub from: usize,
-    /// The node that receives it.
-    pub to: usize,
-    /// The node that opened the connection.
-    pub opener: usize,
-    /// Whether it is the connection of a MIGRATE, a job or a replica, and not of the cluster bus.
-    pub is_migrate: bool,
 }
 
 impl World {
@@ -143,7 +123,7 @@ impl World {
     }
 
     /// Describes what happens in a step, as a story has it.
-    pub fn text_of(&self, from: &WorldState, step: &super::Step) -> String {
+    pub(crate) fn text_of(&self, from: &WorldState, step: &super::Step) -> String {
         let waited = match step.what {
             Move::Parked { link, .. } | Move::Message { link, .. } | Move::Lose { link, .. } => {
                 format!(", on {}", self.connection_of(link))
@@ -154,7 +134,7 @@ impl World {
     }
 
     /// Describes a step with its changes and messages.
-    pub fn event(&self, from: &WorldState, step: &PathStep<Self>) -> Event {
+    pub(crate) fn event(&self, from: &WorldState, step: &PathStep<Self>) -> Event {
         let scene = self.scene(&step.state);
         let (mut changes, sent) = self.scene(from).changes(&scene);
         self.add_job_ends((from, &step.state), step.action.what, &mut changes);
@@ -191,7 +171,7 @@ impl World {
     /// Returns the position of the deciding step, from which on a property is violated for good. It
     /// is violated there, and at every end that can be reached without further faults and requests
     /// of clients. `None` if that is so from the start. Where there are too many states to tell, `may_recover` is asked.
-    pub(super) fn deciding_step(
+    pub(crate) fn deciding_step(
         &self,
         property: &str,
         path: &Path<Self>,
@@ -295,7 +275,7 @@ impl Story {
 
 impl Event {
     /// Returns the changes and the sent messages, with a line for each subject and each message.
-    pub fn details(&self) -> Vec<String> {
+    pub(crate) fn details(&self) -> Vec<String> {
         let changes = self.changes.iter().map(|(subject, changes)| {
             let changes: Vec<String> = changes.iter().map(Change::to_string).collect();
             format!("{subject}: {}", changes.join(", "))
