@@ -4,7 +4,7 @@ use std::io;
 use std::process::{Command, Stdio};
 
 use crate::support::{checked, done, says, slotproof, tool};
-use slotproof::admin::reshard::{Access, Peer};
+use slotproof::admin::client::{Access, Peer};
 use slotproof::lab::cluster::{Cluster, Process, wait_for};
 use slotproof::lab::ports::ReservedPort;
 

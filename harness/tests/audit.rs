@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::support::script::{Heard, bulk, scripted};
 use crate::support::{Kinds, key_of, no_code_stands_alone, ours, refused, started, theirs, tool};
 use slotproof::admin::audit::{Kind, Report, audit};
-use slotproof::admin::reshard::Access;
+use slotproof::admin::client::Access;
 use slotproof::lab::cluster::{Cluster, Node};
 use slotproof::lab::ports::ReservedPort;
 use slotproof::lab::tools::{Output, run};

@@ -6,10 +6,11 @@ mod harmless;
 use std::ops::ControlFlow;
 use std::{fmt, io};
 
-use slotproof::admin::manager::{Console, Progress, Rebalance, Way, is_doubt};
+use slotproof::admin::client::Access;
+use slotproof::admin::manager::{Console, Move, Progress, Rebalance, Way, is_doubt};
 use slotproof::admin::operate::{FixOptions, del_node, failover, fix, move_slots, rebalance};
 use slotproof::admin::planner::{MoveOptions, PlanFirst};
-use slotproof::admin::reshard::{Access, Move, MoveStep, Operator};
+use slotproof::admin::reshard::{MoveStep, Operator};
 use slotproof::admin::resp::Value;
 use slotproof::lab::cluster::{Cluster, Node, Program, wait_for};
 use slotproof::lab::tools::run;

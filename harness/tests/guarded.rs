@@ -12,7 +12,9 @@ use std::io;
 use std::ops::ControlFlow;
 use std::process::{Command, Stdio};
 
-use slotproof::admin::reshard::{Access, Move, MoveStep, Operator};
+use slotproof::admin::client::Access;
+use slotproof::admin::manager::Move;
+use slotproof::admin::reshard::{MoveStep, Operator};
 use slotproof::admin::resp::Value;
 use slotproof::lab::cluster::{Cluster, Node, Process, Program};
 

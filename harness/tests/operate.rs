@@ -231,7 +231,7 @@ fn grow_balance_and_shrink(kinds: &Kinds) -> io::Result<()> {
     let owned = |id: &str| -> io::Result<usize> {
         let view = cluster.nodes[0].view()?;
         let ranges = view.iter().filter(|n| n.id == id).flat_map(|n| n.slots.clone());
-        Ok(ranges.filter_map(|r| slotproof::admin::reshard::ranges(&r)).map(|s| s.len()).sum())
+        Ok(ranges.filter_map(|r| slotproof::admin::manager::ranges(&r)).map(|s| s.len()).sum())
     };
     assert!((54..=55).contains(&owned(new)?), "{} slots", owned(new)?);
     refused(&["rebalance", entry, "--weight", "nobody=2"], "*** No such master node nobody");

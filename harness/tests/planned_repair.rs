@@ -12,7 +12,7 @@ use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 use std::thread;
 
 use crate::support::{LIMIT, PLAN_LIMIT, key_of, operate, slotproof, tool, with_rules_of_redis};
-use slotproof::admin::reshard::ranges;
+use slotproof::admin::manager::ranges;
 use slotproof::admin::resp::Connection;
 use slotproof::lab::client::Client;
 use slotproof::lab::cluster::{Cluster, Node, Program, wait_for};

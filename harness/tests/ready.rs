@@ -3,10 +3,10 @@
 
 use std::{fmt, io};
 
+use slotproof::admin::client::Access;
 use slotproof::admin::manager::{Console, Progress};
 use slotproof::admin::operate::{self, ReplaceOptions};
 use slotproof::admin::planner::{MoveOptions, PlanFirst, Strategy};
-use slotproof::admin::reshard::Access;
 use slotproof::admin::resp::{Value, info_field};
 use slotproof::lab::cluster::{Cluster, Node, Program};
 use slotproof::lab::tools::{Output, run};

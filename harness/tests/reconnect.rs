@@ -4,7 +4,7 @@ use std::io;
 use std::net::TcpListener;
 use std::time::Duration;
 
-use slotproof::admin::reshard::{Access, Peer};
+use slotproof::admin::client::{Access, Peer};
 use slotproof::admin::resp::{Connection, Value};
 use slotproof::lab::cluster::{Cluster, Node};
 

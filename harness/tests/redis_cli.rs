@@ -303,7 +303,7 @@ fn rebalance_gives_slots_to_an_empty_master() -> io::Result<()> {
     let mine = cluster.nodes[fourth].id()?;
     let view = cluster.nodes[0].view()?;
     let ranges = view.iter().filter(|n| n.id == mine).flat_map(|n| n.slots.clone());
-    let slots: usize = ranges.filter_map(|r| slotproof::admin::reshard::ranges(&r)).map(|s| s.len()).sum();
+    let slots: usize = ranges.filter_map(|r| slotproof::admin::manager::ranges(&r)).map(|s| s.len()).sum();
     assert!((108..=109).contains(&slots), "{slots} slots");
     let Value::Int(held) = cluster.nodes[fourth].ask("DBSIZE")? else { panic!("no number") };
     assert_eq!(held, 5, "the lowest slots of the first node are among them");

@@ -10,7 +10,9 @@ use crate::support::{
     Kinds, LIMIT, checked, done, key_of, mixed, operate, ours, refused, says, slotproof, started, theirs,
     tool,
 };
-use slotproof::admin::reshard::{Access, Move, MoveStep, Operator};
+use slotproof::admin::client::Access;
+use slotproof::admin::manager::Move;
+use slotproof::admin::reshard::{MoveStep, Operator};
 use slotproof::admin::resp::Value;
 use slotproof::lab::cluster::{Cluster, Node, Program};
 use slotproof::lab::tools::run;
@@ -175,7 +177,7 @@ fn uncovered_slots(kinds: &Kinds) -> io::Result<()> {
         cluster.wait("nobody owns them", |c| {
             let owned = |n: &Node, s: &u16| {
                 let has =
-                    |r: &String| slotproof::admin::reshard::ranges(r).is_some_and(|all| all.contains(s));
+                    |r: &String| slotproof::admin::manager::ranges(r).is_some_and(|all| all.contains(s));
                 Ok::<_, io::Error>(n.owners()?.iter().any(|(r, _)| has(r)))
             };
             let mut all = true;

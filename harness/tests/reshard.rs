@@ -10,7 +10,9 @@ use std::process::{Command, Stdio};
 
 use crate::hardened::replayed;
 use crate::support::{checked, done, key_of, refused, slotproof, tool};
-use slotproof::admin::reshard::{Access, Move, MoveStep, Operator, ranges, reshard};
+use slotproof::admin::client::Access;
+use slotproof::admin::manager::{Move, ranges};
+use slotproof::admin::reshard::{MoveStep, Operator, reshard};
 use slotproof::admin::resp::Value;
 use slotproof::lab::cluster::{Cluster, Node, Process, signal};
 use slotproof_model::NodeId;

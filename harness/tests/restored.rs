@@ -12,7 +12,7 @@ use std::path::Path;
 
 use crate::support::{LIMIT, PLAN_LIMIT, checked, done, key_of, operate, refused, says, slotproof, tool};
 use slotproof::admin::audit::{Kind, audit};
-use slotproof::admin::reshard::Access;
+use slotproof::admin::client::Access;
 use slotproof::lab::client::Client;
 use slotproof::lab::cluster::{Cluster, Node, Program, Seen, wait_for};
 use slotproof::lab::tools::{Output, run};

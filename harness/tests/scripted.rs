@@ -8,7 +8,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::support::script::{Heard, bulk, scripted};
 use crate::support::{done, in_doubt, key_of, refused, says};
-use slotproof::admin::reshard::{Access, Move, MoveStep, Operator, Peer};
+use slotproof::admin::client::{Access, Peer};
+use slotproof::admin::manager::Move;
+use slotproof::admin::reshard::{MoveStep, Operator};
 use slotproof_model::{BEING_REPLACED, NodeId};
 
 const A: &str = "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa";

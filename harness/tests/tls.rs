@@ -4,7 +4,8 @@ use std::io;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use slotproof::admin::resp::{Connection, Tls, Value};
+use slotproof::admin::client::{Access, Tls};
+use slotproof::admin::resp::Value;
 use slotproof::lab::cluster::{Process, Program, wait_for};
 use slotproof::lab::ports::ReservedPort;
 use slotproof::lab::tools::{Output, run};
@@ -66,7 +67,8 @@ impl Node {
     }
 
     fn ask(&self, line: &str) -> io::Result<Value> {
-        let mut connection = Connection::open_with(&self.address(), LIMIT, Some(&self.tls))?;
+        let access = Access { patience: LIMIT, tls: Some(self.tls.clone()), ..Access::default() };
+        let mut connection = access.connect(&self.address())?;
         connection.ask(&["AUTH", PASSWORD])?;
         connection.call(&line.split(' ').collect::<Vec<_>>())
     }

@@ -7,9 +7,9 @@ use std::io;
 use crate::support::{
     self, Kinds, checked, done, mixed, operate, ours, refused, says, slotproof, started, theirs,
 };
+use slotproof::admin::client::Access;
 use slotproof::admin::manager::{Console, Progress};
 use slotproof::admin::operate::{Create, create};
-use slotproof::admin::reshard::Access;
 use slotproof::lab::cluster::{Cluster, Node};
 
 /// A console that stops the work after `steps` steps, and keeps the output.

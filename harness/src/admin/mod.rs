@@ -1,10 +1,11 @@
 //! The operator's tool: it surveys and audits a live cluster, plans a change, and executes it.
 //!
-//! Each module uses only those before it: [`resp`], [`reshard`], `observe`, [`manager`],
-//! `readiness`, [`audit`], [`planner`], [`operate`], [`backup`].
+//! Each module uses only those before it: [`resp`], [`client`], `observe`, [`manager`], `readiness`,
+//! [`audit`], [`reshard`], [`planner`], [`operate`], [`backup`].
 
 pub mod audit;
 pub mod backup;
+pub mod client;
 pub mod manager;
 mod observe;
 pub mod operate;

@@ -12,29 +12,18 @@
 
 mod ahead;
 mod back;
-mod circle;
-mod compare;
 mod confirm;
 mod databases;
 mod follow;
 mod gather;
 mod group;
 mod guard;
-pub(crate) mod info;
 mod keys;
-pub(crate) mod limits;
-mod lookout;
 mod pace;
-mod peer;
 mod repair;
 mod replaced;
-mod route;
-pub(crate) mod scan;
-mod session;
 mod setslot;
-mod sizes;
 mod waits;
-mod withheld;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -42,36 +31,21 @@ use std::num::NonZeroU32;
 use std::ops::ControlFlow;
 
 pub use slotproof_model::recipe::Keep;
-use slotproof_model::{Flags, NodeId, SLOTS, Slot};
+use slotproof_model::{Flags, NodeId, Slot};
 
 pub(crate) use self::gather::Gathered;
 pub(crate) use self::guard::agreement::CHANNEL as BARRIER_CHANNEL;
 pub(crate) use self::guard::{Claim, Kept, has_saved_journals};
-pub(crate) use self::lookout::Lookout;
-pub use self::lookout::SharedLookout;
-pub use self::peer::before_passwords;
-pub use self::peer::{Access, Peer};
-pub(crate) use self::peer::{Origin, short};
 pub(crate) use self::repair::Transport;
-pub(crate) use self::route::{Reached, Route};
-pub(crate) use self::sizes::{LargeKeys, Size};
-use crate::admin::resp::split_address;
+use crate::admin::client::{Access, Peer};
+use crate::admin::manager::{Move, Survey};
+use crate::admin::observe::Checked;
+use crate::admin::observe::route::Route;
 use waits::{is_stop, or_stopped};
 
 /// How many attempts are made to move a slot if a master is replaced each time, or a connection is
 /// lost.
 const MAX_REPLACED: usize = 5;
-
-/// A slot that moves, or will move, from one master to another.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Move {
-    /// The slot.
-    pub slot: u16,
-    /// The name of the node that gives it away.
-    pub from: NodeId,
-    /// The name of the node that takes it.
-    pub to: NodeId,
-}
 
 /// A step that was done, or a fact that was found.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -115,19 +89,6 @@ pub struct Moved {
     pub keys: usize,
     /// Whether the observer stopped it.
     pub stopped: bool,
-}
-
-/// What the checks before a move have found out.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Checked {
-    /// Whether the targets held no keys of the slots that move.
-    pub(crate) targets_were_empty: bool,
-    pub(crate) large_keys: LargeKeys,
-    /// Whether only some keys were measured. The others are, before their slots open.
-    pub(crate) is_sample: bool,
-    /// The number of keys that move, and their estimated bytes if the sources have measured them.
-    pub(crate) keys: usize,
-    pub(crate) bytes: Option<u64>,
 }
 
 /// An operator: moves slots between masters.
@@ -205,9 +166,7 @@ impl Operator {
     /// # Errors
     /// When one of them cannot be reached.
     pub fn connect(entry: &str, access: &Access) -> io::Result<Self> {
-        let (host, port) = split_address(entry)
-            .ok_or_else(|| io::Error::other(format!("{entry:?} is not an address: use host:port")))?;
-        let mut first = Peer::open(host, port, access)?;
+        let mut first = Peer::at(entry, access)?;
         let mut masters = BTreeMap::new();
         for node in first.view()?.saved.nodes {
             if !node.flags.any(Flags::MASTER) || node.flags.any(Flags::FAIL.with(Flags::NOADDR)) {
@@ -218,6 +177,19 @@ impl Operator {
             masters.insert(node.id, Peer::open(&host, node.address.port, access)?);
         }
         Ok(Self::of(masters, access))
+    }
+
+    /// Creates an operator for the masters of a survey. It opens its own connections.
+    ///
+    /// # Errors
+    /// When one of the masters cannot be reached any more.
+    pub(crate) fn of_survey(survey: &Survey) -> io::Result<Self> {
+        let masters = survey.masters().map(|m| {
+            let mut peer = Peer::open(&m.peer.host, m.peer.port, &survey.access)?;
+            peer.known_as.clone_from(&m.peer.known_as);
+            Ok((m.id, peer))
+        });
+        Ok(Self::of(masters.collect::<io::Result<_>>()?, &survey.access))
     }
 
     /// Creates an operator with connections to these masters.
@@ -358,19 +330,4 @@ impl Operator {
             .get_mut(id)
             .ok_or_else(|| io::Error::other(format!("{id} is not a master that can be reached")))
     }
-}
-
-/// Returns the slots of a list of ranges such as `0-99,5461-5560,7000`, or `None` if the text is
-/// invalid.
-pub fn ranges(text: &str) -> Option<Vec<u16>> {
-    let mut slots = Vec::new();
-    for range in text.split(',') {
-        let (first, last) = range.split_once('-').unwrap_or((range, range));
-        let (first, last): (u16, u16) = (first.parse().ok()?, last.parse().ok()?);
-        if first > last || last >= SLOTS {
-            return None;
-        }
-        slots.extend(first..=last);
-    }
-    Some(slots)
 }

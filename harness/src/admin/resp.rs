@@ -3,7 +3,7 @@
 
 mod dump;
 mod paced;
-mod tls;
+mod probe;
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
@@ -14,7 +14,6 @@ use slotproof_node::net::BlockingConnection;
 pub(crate) use paced::HasVanished;
 use paced::Paced;
 pub(crate) use paced::SILENCE;
-pub use tls::{Tls, TlsOptions};
 
 /// The code of the error of a request that may or may not take effect.
 pub(crate) const IN_DOUBT: &str = "INDOUBT";
@@ -86,7 +85,7 @@ pub(crate) const MAX_BULK: usize = 512 << 20;
 const MAX_DEPTH: usize = 16;
 pub(crate) const MAX_REPLY: usize = 1 << 30;
 /// Time limit for opening a connection.
-const CONNECT_LIMIT: Duration = Duration::from_secs(5);
+pub(crate) const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 /// The memory that each element of a reply counts for, in addition to its text. On the wire an
 /// element may have only four bytes.
 const ELEMENT: usize = 64;
@@ -95,28 +94,8 @@ impl Connection {
     /// Connects to `address` (`host:port`). The host may be a name, or an IPv6 address in brackets.
     /// `patience` limits each read and each write.
     pub fn open(address: &str, patience: Duration) -> io::Result<Self> {
-        Self::open_with(address, patience, None)
-    }
-
-    /// Like [`Self::open`], with TLS if `tls` is present.
-    pub fn open_with(address: &str, patience: Duration, tls: Option<&Tls>) -> io::Result<Self> {
-        let (host, port) = split_address(address)
-            .ok_or_else(|| io::Error::other(format!("{address:?} is not an address: use host:port")))?;
-        let mut last = io::Error::other(format!("{host:?} has no address"));
-        for target in (host, port).to_socket_addrs()? {
-            let limit = patience.min(CONNECT_LIMIT);
-            match (TcpStream::connect_timeout(&target, limit), tls) {
-                (Ok(socket), Some(tls)) => {
-                    socket.set_nodelay(true)?;
-                    return Self::new(tls.start(socket, host, limit)?, patience);
-                }
-                (Ok(socket), None) => {
-                    return Ok(Self { unproven: Some(target), ..Self::over(socket, patience)? });
-                }
-                (Err(e), _) => last = e,
-            }
-        }
-        Err(last)
+        let (socket, _) = dial(address, patience)?;
+        Ok(Self { unproven: socket.peer_addr().ok(), ..Self::over(socket, patience)? })
     }
 
     /// Uses an open connection. A server can read requests from it with [`Self::read`]: each
@@ -126,7 +105,7 @@ impl Connection {
         Self::new(BlockingConnection::plain(stream), patience)
     }
 
-    fn new(connection: BlockingConnection, patience: Duration) -> io::Result<Self> {
+    pub(crate) fn new(connection: BlockingConnection, patience: Duration) -> io::Result<Self> {
         let stream = BufReader::with_capacity(64 << 10, Paced::new(connection));
         let it = Self { stream, out: Vec::new(), left: 0, limit: 0, unproven: None };
         it.set_patience(patience)?;
@@ -321,11 +300,30 @@ pub fn split_address(address: &str) -> Option<(&str, u16)> {
     (!host.is_empty()).then_some((host, port))
 }
 
+/// Like [`split_address`], with an error for a text that is no address.
+pub(crate) fn parse_address(address: &str) -> io::Result<(&str, u16)> {
+    split_address(address)
+        .ok_or_else(|| io::Error::other(format!("{address:?} is not an address: use host:port")))
+}
+
+/// Opens a socket to the first IP address of the host that accepts it. Also returns the host.
+pub(crate) fn dial(address: &str, patience: Duration) -> io::Result<(TcpStream, &str)> {
+    let (host, port) = parse_address(address)?;
+    let mut last = io::Error::other(format!("{host:?} has no address"));
+    for target in (host, port).to_socket_addrs()? {
+        match TcpStream::connect_timeout(&target, patience.min(CONNECT_LIMIT)) {
+            Ok(socket) => return socket.set_nodelay(true).map(|()| (socket, host)),
+            Err(e) => last = e,
+        }
+    }
+    Err(last)
+}
+
 /// A server that expects TLS closes the connection after the first request. `dialled` is its address if
 /// that may have happened.
 fn explain_end(error: io::Error, dialled: Option<SocketAddr>) -> io::Error {
     let is_closed = matches!(error.kind(), io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset);
-    match is_closed && dialled.is_some_and(tls::is_expected_at) {
+    match is_closed && dialled.is_some_and(probe::expects_tls) {
         true => io::Error::other("the server expects TLS: use --tls or rediss://"),
         false => error,
     }

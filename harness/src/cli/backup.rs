@@ -5,8 +5,8 @@ use std::path::PathBuf;
 
 use clap::Args;
 use slotproof::admin::backup::{RestoreOptions, backup, restore};
+use slotproof::admin::client::Access;
 use slotproof::admin::manager::Console;
-use slotproof::admin::reshard::Access;
 
 use super::changes::{SlotList, slot_ranges};
 use super::entry::NoQuestion;

@@ -303,7 +303,7 @@ impl Shares {
 pub(super) struct SlotList(pub(super) Vec<u16>);
 
 pub(super) fn slot_ranges(text: &str) -> Result<SlotList, String> {
-    let slots = slotproof::admin::reshard::ranges(text);
+    let slots = slotproof::admin::manager::ranges(text);
     slots.map(SlotList).ok_or_else(|| "use ranges of slots from 0 to 16383, such as 0-99,200".into())
 }
 

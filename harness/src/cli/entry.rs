@@ -7,9 +7,9 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use clap::Args;
+use slotproof::admin::client::{Access, Tls, TlsOptions};
 use slotproof::admin::manager::SavedViews;
-use slotproof::admin::reshard::Access;
-use slotproof::admin::resp::{Tls, TlsOptions, split_address};
+use slotproof::admin::resp::split_address;
 
 use super::help::CONNECTION;
 use super::url::{FromUrls, take_urls};

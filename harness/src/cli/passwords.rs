@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use slotproof::admin::reshard::before_passwords;
+use slotproof::admin::client::before_passwords;
 use slotproof_node::process_list;
 
 /// The options whose value is a password.

@@ -6,13 +6,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use slotproof::admin::client::Access;
 use slotproof::admin::manager::{Reshard, is_doubt};
 use slotproof::admin::operate::{FixOptions, carry_out};
 use slotproof::admin::planner::{
-    Answer, By, Change, Faults, Limits, MoveTerms, Repair, SavedCluster, Server, Strategy, Tool, plan_repair,
+    Answer, Change, Faults, Limits, MoveTerms, Repair, SavedCluster, Server, Strategy, Tool, plan_repair,
     report_replacement, report_slots, report_with,
 };
-use slotproof::admin::reshard::Access;
 use slotproof::report::check::limits;
 
 use super::changes::{Discarding, Fixing, Promotion, Rebalancing, Resharding, Role};
@@ -203,8 +203,7 @@ impl Plan {
         };
         let time = if is_given("plan_time") && !is_given("max_time") { time } else { self.max_time };
         let faults = Faults { crashes: self.crashes, power_failures: self.power_failures, cuts: self.cuts };
-        let by = if self.by == Tool::Slotproof { By::Slotproof } else { By::RedisCli };
-        Ok((Limits { faults, by, time }, terms))
+        Ok((Limits { faults, by: self.by, time }, terms))
     }
 
     /// Returns the cluster of `--file`, if that is given.

@@ -4,9 +4,9 @@ use std::io;
 use std::time::Duration;
 
 use clap::Args;
+use slotproof::admin::client::Access;
 use slotproof::admin::manager::Console;
 use slotproof::admin::operate::{self, ReplaceOptions};
-use slotproof::admin::reshard::Access;
 use slotproof::report::check::limits;
 
 #[derive(Args, Debug)]

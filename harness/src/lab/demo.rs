@@ -11,12 +11,12 @@ use std::time::{Duration, Instant};
 
 use slotproof_model::key_slot;
 
+use crate::admin::manager::ranges;
 use crate::admin::planner::Strategy;
-use crate::admin::reshard::ranges;
 use crate::admin::resp::Value;
 use crate::lab::client::RedirectCounts;
 use crate::lab::cluster::{Cluster, Node, PATIENCE, Process, Program, wait_for};
-use crate::lab::history::{Verdict, check_with};
+use crate::lab::history::{Verdict, check};
 use crate::lab::load::{Load, Plan as LoadPlan, Running, key_name};
 use crate::lab::roles::RoleWatch;
 use crate::lab::takeover::kill_master;
@@ -125,7 +125,7 @@ pub fn run(tool: &Path, plan: Plan, way: Strategy, mut told: impl FnMut(&str)) -
     record.operations.extend(filled.operations);
     record.operations.extend(load.read_all()?.operations);
     let failovers = roles.finish()?;
-    let verdict = check_with(record.operations, &failovers);
+    let verdict = check(record.operations, &failovers);
     let slots_at_target = count_slots(&cluster.nodes[0], &target)?.owned;
     cluster.nodes.iter_mut().try_for_each(|node| node.terminate().map(drop))?;
     Ok(DemoReport {

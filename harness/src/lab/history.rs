@@ -8,7 +8,7 @@
 //!
 //! For such keys this check is equivalent to linearizability: a test compares it with the tester of
 //! Stateright. After a failover a key may fall back to an older value, because replication is
-//! asynchronous. `check_with` knows what a failover excuses.
+//! asynchronous. `check` knows what a failover excuses.
 
 mod failovers;
 
@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 pub use self::failovers::Excused;
-pub(crate) use self::failovers::Failovers;
+pub use self::failovers::Failovers;
 
 /// One operation on one key. Refused operations are left out, because they were not executed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -124,14 +124,9 @@ pub struct Verdict {
     pub violations: Vec<Violation>,
 }
 
-/// Checks a history without failovers. The operations may come in any order.
-pub fn check(operations: Vec<Operation>) -> Verdict {
-    check_with(operations, &Failovers::default())
-}
-
-/// Checks a history during which replicas may have replaced their masters. If a key is not
-/// linearizable as a whole, each time between failovers is checked separately.
-pub(crate) fn check_with(mut operations: Vec<Operation>, failovers: &Failovers) -> Verdict {
+/// Checks a history during which replicas may have replaced their masters. The operations may come in
+/// any order. If a key is not linearizable as a whole, each time between failovers is checked separately.
+pub fn check(mut operations: Vec<Operation>, failovers: &Failovers) -> Verdict {
     operations.sort_unstable_by_key(|o| (o.key, o.start_ns));
     let mut verdict = Verdict::default();
     for of_key in operations.chunk_by(|a, b| a.key == b.key) {
@@ -270,7 +265,7 @@ mod tests {
     }
 
     fn kinds(operations: &[Operation]) -> Vec<ViolationKind> {
-        check(operations.to_vec()).violations.iter().map(|v| v.kind).collect()
+        check(operations.to_vec(), &Failovers::default()).violations.iter().map(|v| v.kind).collect()
     }
 
     use ViolationKind::{DeletedKeyBack, ForeignValue, LostWrite};
@@ -294,7 +289,7 @@ mod tests {
             op(Read(Some(5)), 22, 23),
             op(Read(Some(5)), 24, 25),
         ];
-        let verdict = check(operations.to_vec());
+        let verdict = check(operations.to_vec(), &Failovers::default());
         assert_eq!(verdict.violations, []);
         assert_eq!((verdict.keys, verdict.writes, verdict.deletions), (1, 2, 2));
         assert_eq!((verdict.reads, verdict.unknown), (9, 1));
@@ -393,7 +388,7 @@ mod tests {
             let history = random_history(&mut random);
             let linearizable = is_linearizable(&history);
             assert_eq!(
-                check(history.clone()).violations.is_empty(),
+                check(history.clone(), &Failovers::default()).violations.is_empty(),
                 linearizable,
                 "seed {SEED}, round {round}: {history:?}"
             );

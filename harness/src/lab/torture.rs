@@ -37,11 +37,11 @@ pub use self::outage::Outage;
 use self::repair::{healed, repair};
 pub use self::setup::{Files, Setup};
 pub use self::strain::Strain;
-use crate::admin::reshard::ranges;
+use crate::admin::manager::ranges;
 use crate::lab::client::Client;
 use crate::lab::cluster::{Cluster, Node, Process, wait_for};
 use crate::lab::gate::{Gate, gates_before};
-use crate::lab::history::{Excused, Verdict, check_with};
+use crate::lab::history::{Excused, Verdict, check};
 use crate::lab::load::{Load, Plan as LoadPlan, Record, key_name};
 use crate::lab::random::Random;
 use crate::lab::roles::RoleWatch;
@@ -307,7 +307,7 @@ impl Round<'_> {
             let keys = revived::last_deleted_at(source as u16, &record.operations, &hot);
             *self.revived += revived::excuse(&mut record.operations, &keys, &failovers);
         }
-        Ok(check_with(record.operations, &failovers))
+        Ok(check(record.operations, &failovers))
     }
 
     /// Chooses two masters at random, between which slots move. Returns `None` if it chose one

@@ -4,7 +4,7 @@ use std::io;
 use std::net::TcpListener;
 
 use slotproof::admin::audit::{Audit, MigrationStatus, audit_with_migrations};
-use slotproof::admin::reshard::Access;
+use slotproof::admin::client::Access;
 
 use super::slotproof_says;
 use crate::support::says;

@@ -5,7 +5,9 @@ use std::ops::ControlFlow;
 
 use super::{End, created, replicas_have_data};
 use crate::support::{checked, operate, slotproof, with_rules_of_redis};
-use slotproof::admin::reshard::{Access, Move, MoveStep, Operator};
+use slotproof::admin::client::Access;
+use slotproof::admin::manager::Move;
+use slotproof::admin::reshard::{MoveStep, Operator};
 use slotproof::lab::client::Client;
 use slotproof::lab::cluster::{Node, Program, wait_for};
 use slotproof::lab::tools::Output;

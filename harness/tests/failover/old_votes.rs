@@ -2,9 +2,9 @@
 
 use std::{fmt, io};
 
+use slotproof::admin::client::Access;
 use slotproof::admin::manager::{Console, Progress, Way};
 use slotproof::admin::operate::failover;
-use slotproof::admin::reshard::Access;
 use slotproof::lab::cluster::{Cluster, Node, Program, wait_for};
 use slotproof::lab::tools::run;
 

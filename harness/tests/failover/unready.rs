@@ -2,9 +2,9 @@
 
 use std::io;
 
+use slotproof::admin::client::Access;
 use slotproof::admin::manager::Way;
 use slotproof::admin::operate::failover;
-use slotproof::admin::reshard::Access;
 use slotproof::lab::client::Client;
 use slotproof::lab::cluster::{Cluster, Node, Program, wait_for};
 use slotproof::lab::tools::run;

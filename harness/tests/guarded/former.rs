@@ -3,7 +3,9 @@
 use std::io;
 use std::ops::ControlFlow;
 
-use slotproof::admin::reshard::{Access, Move, MoveStep, Operator};
+use slotproof::admin::client::Access;
+use slotproof::admin::manager::Move;
+use slotproof::admin::reshard::{MoveStep, Operator};
 use slotproof::lab::cluster::{Cluster, Node, Program};
 use slotproof::lab::tools::run;
 

@@ -3,7 +3,9 @@
 use std::io;
 use std::ops::ControlFlow;
 
-use slotproof::admin::reshard::{Access, Move, MoveStep, Operator};
+use slotproof::admin::client::Access;
+use slotproof::admin::manager::Move;
+use slotproof::admin::reshard::{MoveStep, Operator};
 use slotproof::admin::resp::{Value, info_field};
 use slotproof::lab::cluster::{Node, Program};
 use slotproof::lab::tools::run;

@@ -53,7 +53,7 @@ fn a_reshard_under_load_keeps_all_data_at_masters_and_replicas() -> io::Result<(
         record.refusal
     );
     operations.extend(record.operations.into_iter().chain(load.read_all()?.operations));
-    assert_eq!(history::check(operations).violations, [], "seed {seed}");
+    assert_eq!(history::check(operations, &history::Failovers::default()).violations, [], "seed {seed}");
     for (master, replica) in shards {
         wait_for("the replica has equal data", || {
             Ok(master.ask("DEBUG DIGEST")? == replica.ask("DEBUG DIGEST")?)

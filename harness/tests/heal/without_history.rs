@@ -4,9 +4,9 @@
 use std::fs;
 use std::io::{self, Write};
 
+use slotproof::admin::client::Access;
 use slotproof::admin::operate::{FixOptions, fix};
 use slotproof::admin::planner::MoveOptions;
-use slotproof::admin::reshard::Access;
 use slotproof::admin::resp::Value;
 use slotproof::lab::cluster::{Node, Program};
 

@@ -4,10 +4,10 @@ use std::sync::mpsc;
 use std::time::Duration;
 use std::{fmt, thread};
 
+use slotproof::admin::client::Access;
 use slotproof::admin::manager::{Console, Progress, is_doubt};
 use slotproof::admin::operate::move_slots;
 use slotproof::admin::planner::{MoveOptions, PlanFirst};
-use slotproof::admin::reshard::Access;
 use slotproof::lab::cluster::wait_for;
 
 use super::*;

@@ -6,8 +6,8 @@ use std::io;
 use std::path::Path;
 
 use serde_json::{Value as Json, json};
+use slotproof::admin::client::Access;
 use slotproof::admin::manager::Survey;
-use slotproof::admin::reshard::Access;
 use slotproof::lab::random::Random;
 use slotproof::lab::tools::{Output, run};
 

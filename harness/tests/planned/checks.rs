@@ -9,7 +9,9 @@ use crate::support::script::{Heard, bulk};
 use crate::support::{
     LIMIT, PLAN_LIMIT, checked, done, key_of, operate, redis_8, refused, says, slotproof, started, valkey,
 };
-use slotproof::admin::reshard::{Access, Move, Operator};
+use slotproof::admin::client::Access;
+use slotproof::admin::manager::Move;
+use slotproof::admin::reshard::Operator;
 use slotproof::admin::resp::Value;
 use slotproof::lab::cluster::{Cluster, Node, Program};
 use slotproof::lab::tools::{Output, run};

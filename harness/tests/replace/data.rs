@@ -9,7 +9,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use super::link::{Link, Login};
-use slotproof::admin::reshard::ranges;
+use slotproof::admin::manager::ranges;
 use slotproof::admin::resp::Value;
 use slotproof::lab::cluster::{PATIENCE, Seen, wait_for};
 use slotproof_model::key_slot;

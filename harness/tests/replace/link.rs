@@ -2,7 +2,8 @@
 
 use std::io;
 
-use slotproof::admin::resp::{Connection, Tls, Value, info_field};
+use slotproof::admin::client::{Access, Tls};
+use slotproof::admin::resp::{Connection, Value, info_field};
 use slotproof::lab::cluster::{PATIENCE, Seen, parse_view};
 
 /// How a client connects. The default has no login and no TLS.
@@ -21,7 +22,8 @@ pub(super) struct Link {
 
 impl Login {
     pub(super) fn open(&self, address: &str) -> io::Result<Link> {
-        let mut connection = Connection::open_with(address, PATIENCE, self.tls.as_ref())?;
+        let access = Access { patience: PATIENCE, tls: self.tls.clone(), ..Access::default() };
+        let mut connection = access.connect(address)?;
         if let Some((user, password)) = &self.user {
             connection.ask(&["AUTH", user, password])?;
         }

@@ -11,7 +11,7 @@ use super::data::{Client, assert_written};
 use super::link::Login;
 use crate::support::certificates::Certificates;
 use crate::support::{LIMIT, redis_8, says, tool, valkey};
-use slotproof::admin::resp::Tls;
+use slotproof::admin::client::Tls;
 use slotproof::lab::cluster::{Process, Program, wait_for};
 use slotproof::lab::ports::ReservedPort;
 use slotproof::lab::tools::{Output, run};

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::io;
 
 use slotproof::admin::audit::{Report, audit, audit_saved, kinds};
-use slotproof::admin::reshard::Access;
+use slotproof::admin::client::Access;
 use slotproof::lab::cluster::{Cluster, Node, Program};
 use slotproof::lab::tools::run;
 

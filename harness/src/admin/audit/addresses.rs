@@ -9,10 +9,10 @@ use slotproof_model::{Flags, NodeId};
 use super::facts::AllFacts;
 use super::kind::{Further, Kind};
 use super::report::{Detail, Findings};
-use crate::admin::manager::info::{Told, refusal};
+use crate::admin::client::info::{Told, refusal};
+use crate::admin::client::{Access, Peer, short};
 use crate::admin::manager::parallel::side_by_side;
 use crate::admin::manager::{Member, Seen, Survey, moved};
-use crate::admin::reshard::{Access, Peer, short};
 use crate::admin::resp::Value;
 
 /// The greatest number of addresses that are tried for one node.

@@ -8,14 +8,14 @@ use std::time::Duration;
 use slotproof_model::NodeId;
 
 use super::addresses::{self, Endpoint};
+use crate::admin::client::info::{Info, Told};
+use crate::admin::client::short;
 use crate::admin::manager::candidate::Candidate;
 use crate::admin::manager::hidden::is_during_job;
-use crate::admin::manager::info::{Info, Told};
 use crate::admin::manager::jobs::Record;
 use crate::admin::manager::parallel::side_by_side;
 use crate::admin::manager::{Absent, Member, Survey};
 use crate::admin::observe::Reading;
-use crate::admin::reshard::short;
 use crate::admin::resp::Value;
 
 /// Names of at most `EXAMPLES` keys are read for a slot, and for at most `SLOTS_WITH_EXAMPLES`

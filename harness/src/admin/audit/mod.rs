@@ -36,8 +36,8 @@ pub use report::{Detail, Finding, Report};
 pub use saved::audit_saved;
 pub use severity::Severity;
 
+use crate::admin::client::Access;
 use crate::admin::manager::{AGREEMENT, Survey, followers, replicas};
-use crate::admin::reshard::Access;
 use facts::Facts;
 use kind::Further;
 use report::Findings;

@@ -8,8 +8,8 @@ use super::kind::{About, Further, Kind, Level};
 use super::remedy::Action;
 use super::report::Finding;
 use super::severity::Severity;
+use crate::admin::client::Access;
 use crate::admin::manager::AGREEMENT;
-use crate::admin::reshard::Access;
 
 /// The pause between two audits while a cluster settles.
 const PAUSE: Duration = Duration::from_millis(500);

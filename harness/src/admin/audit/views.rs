@@ -6,8 +6,8 @@ use slotproof_model::Flags;
 
 use super::kind::Kind;
 use super::report::{Detail, Findings, listed};
+use crate::admin::client::Origin;
 use crate::admin::manager::{Health, Member, Survey};
-use crate::admin::reshard::Origin;
 
 /// Compares the views of all nodes. Each of these differences may be normal for a moment.
 pub(super) fn examine(survey: &Survey, health: &Health, findings: &mut Findings) {

@@ -16,7 +16,7 @@ use super::manifest::at;
 use super::newer::{Newer, newer};
 use super::owners::Conf;
 use super::{replicas, spare};
-use crate::admin::manager::limits::MAX_NODES;
+use crate::admin::client::limits::MAX_NODES;
 use crate::admin::manager::{Console, counted};
 use crate::input::{MAX_ENTRIES, all_files_below};
 

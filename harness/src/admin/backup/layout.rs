@@ -9,10 +9,10 @@ use std::io;
 
 use slotproof_model::{NodeId, SlotSet};
 
+use crate::admin::client::Access;
 use crate::admin::manager::shell::quote;
 use crate::admin::manager::{Survey, failed, jobs, wait_for_agreement};
 use crate::admin::observe::Reading;
-use crate::admin::reshard::Access;
 
 /// The masters that own slots.
 pub(super) struct Layout(BTreeMap<NodeId, Owner>);

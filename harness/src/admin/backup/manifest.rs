@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use slotproof_model::{SLOTS, SlotSet};
 
 use super::kinds::or_gzipped;
-use crate::admin::manager::limits::MAX_NODES;
+use crate::admin::client::limits::MAX_NODES;
 use crate::admin::manager::{failed, set_of};
 use crate::input::{MAX_ENTRIES, read_text};
 

@@ -13,13 +13,13 @@ use super::contents::Contents;
 use super::layout::Layout;
 use super::target::{Master, Target};
 use super::write::{for_drafts, write};
+use crate::admin::client::{Access, Peer};
 use crate::admin::manager::choose::existing;
 use crate::admin::manager::shell::quote;
 use crate::admin::manager::{Console, Member, Survey, counted, failed};
 use crate::admin::observe::Reading;
 use crate::admin::operate::{change, synchronise};
 use crate::admin::readiness::Needs;
-use crate::admin::reshard::{Access, Peer};
 
 /// How long a replica may make no progress.
 const STALL_TIME: Duration = Duration::from_secs(300);

@@ -16,11 +16,11 @@ use super::file::{self, Seal};
 use super::layout::Layout;
 use super::manifest::{self, MANIFEST, OF_CLI, Shard, UNFINISHED, at};
 use super::progress::{Meter, PERIOD};
+use crate::admin::client::{Access, Peer};
 use crate::admin::manager::replicas::{RESCUE, survivors};
 use crate::admin::manager::{Console, Member, Survey, Work, counted, doubt, failed};
 use crate::admin::observe::Reading;
 use crate::admin::operate::fingerprint::announce_version;
-use crate::admin::reshard::{Access, Peer};
 
 /// The number of masters that send their dumps at the same time.
 const AT_ONCE: usize = 16;

@@ -14,7 +14,7 @@ use super::folders::read_conf;
 use super::kinds::{Kind, created_unix, digits, name_of, or_gzipped};
 use super::manifest::at;
 use super::owners::Conf;
-use crate::admin::manager::limits::MAX_NODES;
+use crate::admin::client::limits::MAX_NODES;
 use crate::admin::manager::set_of;
 
 /// The words with which people name a copy.

@@ -9,11 +9,11 @@ use slotproof_node::rdb::restore_libraries;
 
 use super::contents::{Contents, Needs, library_name};
 use super::file::Entry;
-use crate::admin::manager::info::{directive, refusal};
+use crate::admin::client::info::{directive, refusal};
+use crate::admin::client::{Access, Peer};
 use crate::admin::manager::{Survey, failed};
 use crate::admin::observe::Reading;
 use crate::admin::readiness::bytes;
-use crate::admin::reshard::{Access, Peer};
 use crate::admin::resp::Value;
 
 /// How long a master may take for a batch at least.

@@ -12,8 +12,8 @@ use slotproof_node::rdb;
 
 use super::file::Entry;
 use super::target::Master;
+use crate::admin::client::Peer;
 use crate::admin::manager::failed;
-use crate::admin::reshard::Peer;
 use crate::admin::resp::Value;
 
 /// A larger value is sent in parts, because RESTORE would block its node. No `proto-max-bulk-len` is lower.

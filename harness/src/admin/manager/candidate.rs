@@ -4,12 +4,12 @@ use std::io;
 
 use slotproof_model::{Flags, NodeId, Validity};
 
-use super::info::{Told, directive};
 use super::masterless::is_empty_target;
 use super::shell::quote;
 use super::survey::{Member, Survey};
+use crate::admin::client::Peer;
+use crate::admin::client::info::{Told, directive};
 use crate::admin::observe::Reading;
-use crate::admin::reshard::Peer;
 
 /// How an election begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,10 +5,9 @@ use std::io;
 
 use slotproof_model::{NodeId, SLOTS, SlotSet};
 
-use super::failed;
 use super::plan::{Transfer, balance, portions, take_lowest};
 use super::survey::{Member, Survey, set_of};
-use crate::admin::reshard::Move;
+use super::{Move, failed};
 
 /// The slots to move. A missing part is asked for.
 #[derive(Clone, Debug, Default)]

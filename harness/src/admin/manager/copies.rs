@@ -14,7 +14,8 @@ use slotproof_model::recipe::sighting::{
     should_take_over,
 };
 
-use super::{Console, Health, Survey, enter, failed, quote, replicas, within};
+use super::{Console, Health, Survey, failed, quote, replicas, within};
+use crate::admin::client::Peer;
 use crate::admin::observe::Reading;
 
 /// How long a replica that is new in its shard may take to show that it has no last copy.
@@ -37,7 +38,7 @@ pub(crate) fn survey_after_loads(mut take: impl FnMut() -> io::Result<Survey>) -
 /// Whether a member of these shards is missing from the sightings because it loads its data.
 fn awaits_load(survey: &Survey, shards: &[NodeId], nodes: &Sightings) -> bool {
     survey.shards_of(shards).iter().filter(|(id, _)| !nodes.contains_key(id)).any(|(_, address)| {
-        let reading = enter(address, &survey.access).and_then(|mut peer| Reading::of_info(&mut peer));
+        let reading = Peer::at(address, &survey.access).and_then(|mut peer| Reading::of_info(&mut peer));
         reading.is_ok_and(|it| it.is_loading() == Some(true))
     })
 }

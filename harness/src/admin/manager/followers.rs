@@ -5,8 +5,8 @@ use slotproof_model::NodeId;
 
 use super::survey::is_address;
 use super::{AGREEMENT, Member, Survey};
+use crate::admin::client::{Access, short};
 use crate::admin::observe::Reading;
-use crate::admin::reshard::{Access, short};
 
 /// The greatest number of followers of one master that are asked.
 const MAX_ASKED: usize = 8;

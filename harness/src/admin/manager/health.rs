@@ -15,7 +15,7 @@ use super::newcomer::left_unfinished;
 use super::shell::quote;
 use super::survey::{Member, Survey, ranges_text, set_of};
 use super::{AGREEMENT, Console, failed, masterless, misplaced, replicas, unnamed_node, within};
-use crate::admin::reshard::Access;
+use crate::admin::client::Access;
 
 /// What is wrong with a cluster.
 #[derive(Debug)]

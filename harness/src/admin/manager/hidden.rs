@@ -11,11 +11,11 @@ use std::io;
 use slotproof_model::{Flags, NodeId, SLOTS, Slot};
 
 use super::health::Health;
-use super::info::{Info, refusal};
 use super::survey::Survey;
 use super::{counted, failed};
+use crate::admin::client::Peer;
+use crate::admin::client::info::{Info, refusal};
 use crate::admin::observe::Reading;
-use crate::admin::reshard::Peer;
 use crate::admin::resp::Value;
 
 /// The number of slots that are opened and closed in one pipeline.
@@ -46,9 +46,9 @@ impl Peer {
         if self.shows_no_keys {
             return Ok(info.map_or(0, Info::keys));
         }
-        let (may_hide, total): (bool, &[&str]) = match info {
-            Some(info) => (info.hides_keys() && info.keys() > 0, &["INFO", "keyspace"]),
-            None => (self.count(&["DBSIZE"])? > 0, &["DBSIZE"]),
+        let (may_hide, total) = match info {
+            Some(info) => (info.hides_keys() && info.keys() > 0, &Info::request(&["keyspace"])[..]),
+            None => (self.count(&["DBSIZE"])? > 0, &["DBSIZE"][..]),
         };
         if !may_hide {
             return Ok(0);

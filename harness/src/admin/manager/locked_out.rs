@@ -7,8 +7,9 @@ use slotproof_model::NodeId;
 use slotproof_model::recipe::membership::Consent;
 use slotproof_model::recipe::sighting::{is_ahead_of_master, last_copy};
 
+use super::Survey;
 use super::replicas::refused_login;
-use super::{Survey, enter};
+use crate::admin::client::Peer;
 
 /// Returns [`Consent::Older`] in place of [`Consent::Spare`] if the leaver is such a replica, and
 /// its copy is merely outdated.
@@ -28,7 +29,7 @@ pub(crate) fn consent(survey: &mut Survey, leaver: NodeId, given: Consent) -> Co
 
 /// Whether the master has each key of the replica, with an equal value.
 fn has_only_copies(survey: &Survey, replica: NodeId, master: NodeId) -> io::Result<bool> {
-    let open = |id| enter(&survey.called(&id), &survey.access);
+    let open = |id| Peer::at(&survey.called(&id), &survey.access);
     let (mut replica, mut master) = (open(replica)?, open(master)?);
     replica.command(&["READONLY"])?;
     // SCAN leaves out the keys that Redis 8 hides.

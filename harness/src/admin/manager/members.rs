@@ -3,7 +3,7 @@
 use std::io;
 
 use super::{Console, Event, EventKind, Survey, failed};
-use crate::admin::reshard::Access;
+use crate::admin::client::Access;
 use crate::admin::resp::Value;
 
 /// A node that is to join.
@@ -41,7 +41,7 @@ pub fn call(
     which: NodeFilter,
     access: &Access,
 ) -> io::Result<()> {
-    let (shown, hidden) = words.split_at(crate::admin::reshard::before_passwords(words));
+    let (shown, hidden) = words.split_at(crate::admin::client::before_passwords(words));
     console.step(format_args!("Calling {}{}", shown.join(" "), if hidden.is_empty() { "" } else { " ..." }));
     let mut survey = Survey::take(entry, access)?;
     let mut failures: Vec<String> = survey.absent.iter().map(|a| a.why.clone()).collect();

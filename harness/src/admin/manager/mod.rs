@@ -44,8 +44,6 @@ use std::fmt;
 use std::io;
 use std::time::{Duration, Instant};
 
-pub(crate) use crate::admin::reshard::{info, limits};
-
 pub use choose::{Rebalance, Reshard};
 pub use event::{Event, EventKind, EventNode};
 pub use failover::Way;
@@ -55,7 +53,7 @@ pub(crate) use health::wait_for_agreement;
 pub use health::{OpenSlot, check, info};
 pub use members::{Add, NodeFilter, call};
 pub(crate) use newcomer::{Newcomer, left_unfinished};
-pub use plan::Transfer;
+pub use plan::{Move, Transfer, ranges};
 pub(crate) use refusal::before_first_slot;
 pub(crate) use refusal::doubt;
 pub use refusal::{WayOn, is_doubt};
@@ -64,7 +62,7 @@ pub(crate) use saved::unnamed_node;
 pub use shell::quote;
 pub(crate) use strangers::{bus_port, introduce, meet};
 pub use survey::{Absent, Member, Seen, Survey};
-pub(crate) use survey::{enter, ranges_text, set_of};
+pub(crate) use survey::{ranges_text, set_of};
 pub use work::Work;
 pub(crate) use work::{bytes, duration};
 

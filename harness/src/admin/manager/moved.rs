@@ -11,9 +11,9 @@ use std::net::IpAddr;
 use slotproof_model::recipe::membership::Consent;
 use slotproof_model::{Address, Flags, NodeId};
 
-use super::info::directive;
 use super::survey::{Member, Seen, Survey};
 use super::{Console, JOINING, failed, reunion, within};
+use crate::admin::client::info::directive;
 use crate::admin::observe::{Link, Reading};
 
 /// A node at an address that the operator has named.

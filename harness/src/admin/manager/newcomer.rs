@@ -6,8 +6,8 @@ use slotproof_model::{Flags, NodeId, SavedNode};
 
 use super::layout::shares;
 use super::{Survey, failed, masterless};
+use crate::admin::client::Peer;
 use crate::admin::observe::Reading;
-use crate::admin::reshard::Peer;
 
 /// The greatest number of masters of a cluster. Redis recommends no more nodes.
 const MOST_MASTERS: usize = 1000;

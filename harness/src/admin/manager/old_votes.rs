@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use slotproof_model::{Delay, Rules};
 
-use super::info::{Info, Told, directive};
 use super::{Console, failed, within};
+use crate::admin::client::Peer;
+use crate::admin::client::info::{Info, Told, directive};
 use crate::admin::observe::Reading;
-use crate::admin::reshard::Peer;
 
 /// The field of CLUSTER INFO that counts a node's requests for votes. It is missing until the first one.
 /// No server that keeps votes resets it.

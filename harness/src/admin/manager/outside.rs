@@ -11,8 +11,8 @@ use slotproof_model::recipe::{Exclusion, Readmission};
 use super::shell::quote;
 use super::survey::{Member, Survey};
 use super::{Console, JOINING, Permit, failed, not_explored, within};
+use crate::admin::client::{Access, Peer};
 use crate::admin::observe::Reading;
-use crate::admin::reshard::{Access, Peer};
 
 /// The directive that makes a node ask its peers before it joins.
 const ASKS_PEERS: &str = "cluster-start-asks-peers";

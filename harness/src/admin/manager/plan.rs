@@ -1,7 +1,18 @@
 //! Computes which slots move where, like `redis-cli --cluster reshard` and `rebalance`. No node is
 //! contacted.
 
-use slotproof_model::{SLOTS, Slot, SlotSet};
+use slotproof_model::{NodeId, SLOTS, Slot, SlotSet};
+
+/// A slot that moves, or will move, from one master to another.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Move {
+    /// The slot.
+    pub slot: u16,
+    /// The name of the node that gives it away.
+    pub from: NodeId,
+    /// The name of the node that takes it.
+    pub to: NodeId,
+}
 
 /// A number of slots that move from one node to another. Nodes are positions in the given list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -102,6 +113,21 @@ pub(super) fn take_lowest(set: &mut SlotSet, n: usize) -> Vec<u16> {
         set.remove(slot);
     }
     lowest.into_iter().map(u16::from).collect()
+}
+
+/// Returns the slots of a list of ranges such as `0-99,5461-5560,7000`, or `None` if the text is
+/// invalid.
+pub fn ranges(text: &str) -> Option<Vec<u16>> {
+    let mut slots = Vec::new();
+    for range in text.split(',') {
+        let (first, last) = range.split_once('-').unwrap_or((range, range));
+        let (first, last): (u16, u16) = (first.parse().ok()?, last.parse().ok()?);
+        if first > last || last >= SLOTS {
+            return None;
+        }
+        slots.extend(first..=last);
+    }
+    Some(slots)
 }
 
 #[cfg(test)]

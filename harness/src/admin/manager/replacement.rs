@@ -8,10 +8,10 @@ use slotproof_model::{Flags, NodeId};
 use super::health::Health;
 use super::newcomer::Newcomer;
 use super::shell::quote;
-use super::survey::{Member, Survey, enter};
+use super::survey::{Member, Survey};
 use super::{AGREEMENT, JOINING, failed, jobs, within};
+use crate::admin::client::{Access, Peer};
 use crate::admin::observe::Reading;
-use crate::admin::reshard::Access;
 
 /// The next step of a replacement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,7 +53,7 @@ impl Replacement {
                  add-node and del-node"
             ))
         })?;
-        let mut newcomer = Newcomer::ask(enter(new, access)?)?;
+        let mut newcomer = Newcomer::ask(Peer::at(new, access)?)?;
         if leaver.id == newcomer.id {
             return Err(failed(format!("{old} and {new} are the same node")));
         }

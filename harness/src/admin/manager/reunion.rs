@@ -8,11 +8,11 @@ use slotproof_model::recipe::membership::Consent;
 use slotproof_model::recipe::rebuild::outbid;
 use slotproof_model::recipe::sighting::has_foreign_copy;
 
-use super::info::directive;
 use super::jobs::shown;
 use super::sightings::{self, Addresses};
-use super::{Member, enter, failed, quote, set_of};
-use crate::admin::reshard::Access;
+use super::{Member, failed, quote, set_of};
+use crate::admin::client::info::directive;
+use crate::admin::client::{Access, Peer};
 
 const NO_FAILOVER: &str = "cluster-replica-no-failover";
 
@@ -56,12 +56,13 @@ pub(super) fn without_strays(
     work: impl FnOnce() -> io::Result<()>,
 ) -> io::Result<()> {
     let seen = sightings::take(nodes, access);
-    let set = |address: &str, value| enter(address, access)?.command(&["CONFIG", "SET", NO_FAILOVER, value]);
+    let set =
+        |address: &str, value| Peer::at(address, access)?.command(&["CONFIG", "SET", NO_FAILOVER, value]);
     let mut held = Vec::new();
     let mut hold_all = || {
         for (_, address) in nodes.iter().filter(|(id, _)| has_foreign_copy(**id, &seen)) {
             // Without CONFIG, an introduction is still the quickest way to end the danger.
-            if directive(&mut enter(address, access)?, NO_FAILOVER)?.is_ok_and(|it| it == "no")
+            if directive(&mut Peer::at(address, access)?, NO_FAILOVER)?.is_ok_and(|it| it == "no")
                 && set(address, "yes").is_ok()
             {
                 held.push(address);

@@ -6,13 +6,13 @@ use std::io;
 use slotproof_model::recipe::rebuild::{Holder, missing_shard};
 use slotproof_model::{Flags, NodeId, SLOTS, Slot};
 
-use super::limits::MAX_NODES;
 use super::parallel::side_by_side;
 use super::sightings::{Addresses, describe};
 use super::survey::{Pool, is_address};
-use super::{Absent, Member, Seen, Survey, enter, failed, quote};
+use super::{Absent, Member, Seen, Survey, failed, quote};
+use crate::admin::client::limits::MAX_NODES;
+use crate::admin::client::{Access, Peer};
 use crate::admin::observe::Reading;
-use crate::admin::reshard::Access;
 
 /// The nodes at the addresses that an operator has named.
 pub(crate) struct Roster {
@@ -93,7 +93,7 @@ fn ask(addresses: &[String], access: &Access) -> io::Result<(Vec<Member>, BTreeM
     }
     let (shared, pool) = (access.clone(), Pool::default());
     let answers = side_by_side(addresses.to_vec(), access.patience.saturating_mul(3), move |address| {
-        let mut node = Member::read(enter(&address, &shared)?, &pool)?;
+        let mut node = Member::read(Peer::at(&address, &shared)?, &pool)?;
         Reading::of_info(&mut node.peer).map(|reading| (node, reading))
     });
     let (mut nodes, mut readings) = (Vec::<Member>::new(), BTreeMap::<NodeId, Reading>::new());

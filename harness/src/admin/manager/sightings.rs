@@ -10,9 +10,9 @@ use slotproof_model::recipe::sighting::{Sighting, Sightings, is_ahead_of_master}
 
 use super::parallel::side_by_side;
 use super::survey::Pool;
-use super::{Member, Survey, enter, old_votes, set_of};
+use super::{Member, Survey, old_votes, set_of};
+use crate::admin::client::{Access, Peer};
 use crate::admin::observe::Reading;
-use crate::admin::reshard::Access;
 
 /// A replica that has received fewer bytes has only had the newlines that precede a full copy.
 const SMALLEST_DUMP: u64 = 100;
@@ -26,7 +26,7 @@ pub(crate) fn take(nodes: &Addresses, access: &Access) -> Sightings {
     let access = access.clone();
     let pool = Pool::default();
     let answers = side_by_side(nodes.values().cloned().collect(), limit, move |address: String| {
-        let mut member = Member::read(enter(&address, &access)?, &pool)?;
+        let mut member = Member::read(Peer::at(&address, &access)?, &pool)?;
         let reading = Reading::take(&mut member.peer)?;
         let is_durable = reading.is_durable(&mut member.peer)?;
         io::Result::Ok((member.id, (member, reading, is_durable)))

@@ -6,8 +6,8 @@ use std::net::{IpAddr, ToSocketAddrs};
 use slotproof_model::NodeId;
 
 use super::{Console, Health, JOINING, Survey, failed, within};
+use crate::admin::client::Peer;
 use crate::admin::observe::Reading;
-use crate::admin::reshard::Peer;
 
 /// By how much the bus port of a node is greater than its port for clients, unless it is configured.
 const BUS_OFFSET: u16 = 10_000;

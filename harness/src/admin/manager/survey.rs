@@ -10,11 +10,12 @@ use std::time::Duration;
 use slotproof_model::recipe::membership::neediest_master;
 use slotproof_model::{Address, Flags, NodeId, SLOTS, Saved, SavedNode, Slot, SlotSet};
 
-use super::limits::MAX_NODES;
+use super::Move;
 use super::outside::Outsider;
 use super::parallel::side_by_side;
+use crate::admin::client::limits::MAX_NODES;
+use crate::admin::client::{Access, Origin, Peer};
 use crate::admin::observe::Reading;
-use crate::admin::reshard::{Access, Move, Operator, Origin, Peer};
 use crate::admin::resp::split_address;
 
 /// How often [`Survey::take`] asks nodes that were found in the last answers.
@@ -200,7 +201,7 @@ impl Member {
 
     /// Asks the node at `host:port` about itself.
     pub(crate) fn at(address: &str, access: &Access) -> io::Result<Self> {
-        Self::read(enter(address, access)?, &Pool::default())
+        Self::read(Peer::at(address, access)?, &Pool::default())
     }
 
     /// Returns what it knows about a node. A survey sorts each view by name.
@@ -267,7 +268,7 @@ impl Survey {
         let pool = Pool::default();
         let (words, shared) = ((entry.to_string(), access.clone()), Arc::clone(&pool));
         let first = side_by_side(vec![words], limit(access), move |(entry, access)| {
-            Member::read(enter(&entry, &access)?, &shared)
+            Member::read(Peer::at(&entry, &access)?, &shared)
         });
         let first = first.into_iter().next().flatten();
         let first = first.unwrap_or_else(|| Err(io::Error::other(format!("{entry}: no reply in time"))))?;
@@ -518,29 +519,6 @@ impl Survey {
         }
         open
     }
-
-    /// Returns an operator that moves slots between the masters. It opens its own connections.
-    ///
-    /// # Errors
-    /// When one of the masters cannot be reached any more.
-    pub(crate) fn operator(&self) -> io::Result<Operator> {
-        let masters = self.masters().map(|m| {
-            let mut peer = Peer::open(&m.peer.host, m.peer.port, &self.access)?;
-            peer.known_as.clone_from(&m.peer.known_as);
-            Ok((m.id, peer))
-        });
-        Ok(Operator::of(masters.collect::<io::Result<_>>()?, &self.access))
-    }
-}
-
-/// Opens a connection to `host:port`.
-///
-/// # Errors
-/// When this is no address, or no node answers there.
-pub(crate) fn enter(entry: &str, access: &Access) -> io::Result<Peer> {
-    let (host, port) = split_address(entry)
-        .ok_or_else(|| io::Error::other(format!("{entry:?} is not an address: use host:port")))?;
-    Peer::open(host, port, access)
 }
 
 /// Whether a text names this address (`host:port`). An IPv6 address may have brackets, and any of its

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::io;
 
 use super::Reading;
-use crate::admin::reshard::Peer;
-use crate::admin::reshard::info::{Told, refusal};
+use crate::admin::client::Peer;
+use crate::admin::client::info::{Told, refusal};
 use crate::admin::resp::Value;
 
 /// The position of the categories in a description of COMMAND INFO.

@@ -4,7 +4,7 @@ use std::io;
 use std::time::Duration;
 
 use super::Reading;
-use crate::admin::reshard::Peer;
+use crate::admin::client::Peer;
 
 /// The values of `appendfsync`, from the least durable one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -2,8 +2,8 @@
 
 use std::io;
 
-use crate::admin::reshard::info::{Told, directive};
-use crate::admin::reshard::{Peer, short};
+use crate::admin::client::info::{Told, directive};
+use crate::admin::client::{Peer, short};
 use crate::admin::resp::Value;
 
 /// What happens when a node logs in at another.

@@ -5,13 +5,20 @@
 //! decides what follows. Nothing here changes a node.
 
 mod commands;
+pub(crate) mod compare;
+mod databases;
 mod files;
+mod keys;
 mod login;
 mod memory;
 pub(crate) mod probes;
 mod reading;
 mod replication;
+pub(crate) mod route;
+pub(crate) mod scan;
+mod sizes;
 mod views;
+mod withheld;
 
 pub(crate) use commands::{Commands, count_redirections, count_writes, described};
 pub(crate) use files::{Fsync, Policy};
@@ -19,3 +26,4 @@ pub(crate) use login::{Login, login_obstacle};
 pub(crate) use memory::Memory;
 pub(crate) use reading::Reading;
 pub(crate) use replication::Link;
+pub(crate) use sizes::{Checked, LargeKeys, Size};

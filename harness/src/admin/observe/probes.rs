@@ -3,7 +3,7 @@
 use std::io;
 
 use super::described;
-use crate::admin::reshard::Peer;
+use crate::admin::client::Peer;
 use crate::admin::resp::Value;
 
 /// The commands that the journal of a guarded move sends to the source, and to the target.

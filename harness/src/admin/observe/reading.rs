@@ -4,8 +4,8 @@ use std::io;
 
 use slotproof_model::rules::{Product, Rules, Version};
 
-use crate::admin::reshard::Peer;
-use crate::admin::reshard::info::{Info, Told};
+use crate::admin::client::Peer;
+use crate::admin::client::info::{Info, Told};
 use crate::admin::resp::Value;
 
 /// What a node has reported at one moment. The default is that of a node which was not asked.
@@ -38,16 +38,11 @@ impl Reading {
 
     /// Sends only INFO, for these sections or else the default ones. All other facts are unknown.
     pub(crate) fn take_sections(peer: &mut Peer, sections: &[&str]) -> io::Result<Self> {
-        let words = Self::request(sections);
+        let words = Info::request(sections);
         let reply = peer.call(&words)?;
         let info = Info::of(&reply).map_err(|why| format!("{}: {why}", words.join(" ")));
         let is_busy = matches!(reply, Value::Error(e) if e.starts_with("BUSY "));
         Ok(Self { info, is_busy, ..Self::default() })
-    }
-
-    /// Returns the request of [`Self::take_sections`].
-    pub(crate) fn request<'a>(sections: &[&'a str]) -> Vec<&'a str> {
-        [&["INFO"], sections].concat()
     }
 
     /// Sends only INFO, which is [required](Self::required).

@@ -51,9 +51,19 @@ impl Reading {
     pub(crate) fn disregards(&self, replica: &str) -> bool {
         let lag = |line| part_of(line, "lag=")?.parse::<u64>().ok();
         let own = self.readers().find(|line| address_in(line).as_deref() == Some(replica)).and_then(lag);
-        let online = self.readers().filter(|line| part_of(line, "state=") == Some("online"));
-        let better = online.filter_map(lag).filter(|other| Some(*other) < own).count();
+        let better = self.online_readers().filter_map(lag).filter(|other| Some(*other) < own).count();
         self.number("min_slaves_good_slaves").is_some_and(|good| better as u64 >= good)
+    }
+
+    /// Returns the position of each replica that follows the stream of this master, or `None` if the
+    /// master does not say which replicas it has.
+    pub(crate) fn online_offsets(&self) -> Option<Vec<Option<u64>>> {
+        self.field("connected_slaves")?;
+        Some(self.online_readers().map(|line| part_of(line, "offset=")?.parse().ok()).collect())
+    }
+
+    fn online_readers(&self) -> impl Iterator<Item = &str> {
+        self.readers().filter(|line| part_of(line, "state=") == Some("online"))
     }
 
     fn readers(&self) -> impl Iterator<Item = &str> {
@@ -108,8 +118,19 @@ fn address_in(line: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::admin::reshard::info::Info;
+    use crate::admin::client::info::Info;
     use crate::admin::resp::Value;
+
+    #[test]
+    fn a_refused_info_does_not_mean_that_there_is_no_replica() {
+        let reading = |reply| Reading { info: Info::of(&reply), ..Reading::default() };
+        assert!(reading(Value::Error("NOPERM no".into())).online_offsets().is_none());
+        assert!(reading(Value::Bulk(b"role:master\r\n".to_vec())).online_offsets().is_none());
+        let text = "connected_slaves:2\r\nslave0:state=wait_bgsave,offset=0\r\n\
+                    slave1:state=online,offset=7\r\nmaster_repl_offset:9\r\n";
+        let found = reading(Value::Bulk(text.into()));
+        assert_eq!((found.offset(), found.online_offsets()), (Some(9), Some(vec![Some(7)])));
+    }
 
     #[test]
     fn only_a_replica_behind_all_good_ones_is_disregarded() {

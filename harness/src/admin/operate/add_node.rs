@@ -8,15 +8,15 @@ use slotproof_model::recipe::outcome::Goal;
 
 use super::blacklist::{Answer, BLACKLISTED, wait_for_blacklists};
 use super::{Run, change, destroy};
+use crate::admin::client::{Access, Peer};
 use crate::admin::manager::health::report;
 use crate::admin::manager::shell::quote;
 use crate::admin::manager::{
-    AGREEMENT, Add, Console, Health, JOINING, Member, Newcomer, Survey, bus_port, copies, enter, failed,
+    AGREEMENT, Add, Console, Health, JOINING, Member, Newcomer, Survey, bus_port, copies, failed,
     wait_for_agreement, within,
 };
 use crate::admin::observe::Reading;
 use crate::admin::readiness;
-use crate::admin::reshard::{Access, Peer};
 use crate::admin::resp::Value;
 
 const BAN: &str = "A node is ignored for a minute after del-node or CLUSTER FORGET. If that is the cause, run \
@@ -36,7 +36,7 @@ pub fn add_node(console: &mut dyn Console, wanted: &Add, access: &Access) -> io:
 fn add(console: &mut dyn Console, run: &mut Run, wanted: &Add, access: &Access) -> io::Result<String> {
     let (node, entry) = (&wanted.node, &wanted.entry);
     let first = Survey::take(entry, access)?;
-    let new = Newcomer::ask(enter(node, access)?)?;
+    let new = Newcomer::ask(Peer::at(node, access)?)?;
     require_no_other_cluster(&first, &new, wanted)?;
     run.begin(console, &first, &[(new.id, node.clone())].into())?;
     let (mut survey, health) = wait_for_agreement(entry, access)?;
@@ -44,7 +44,7 @@ fn add(console: &mut dyn Console, run: &mut Run, wanted: &Add, access: &Access) 
     if !health.is_good() {
         return Err(failed(format!("the cluster is not in order: slotproof cluster fix {entry}")));
     }
-    let new = Newcomer::ask(enter(node, access)?)?;
+    let new = Newcomer::ask(Peer::at(node, access)?)?;
     let replicates = survey.member(&new.id).map(|m| m.master);
     if let (Some(Some(old)), Some(name)) = (replicates, &wanted.master)
         && survey.find(name).map(|m| m.id) != Some(old)
@@ -166,7 +166,7 @@ fn meet(
     has_functions: bool,
 ) -> io::Result<()> {
     let node = survey.called(&id);
-    let mut new = Newcomer::ask(enter(&node, &survey.access)?)?;
+    let mut new = Newcomer::ask(Peer::at(&node, &survey.access)?)?;
     let stranger = |id| id != new.id && survey.member(&id).is_none();
     let begun =
         new.me.slots.is_empty() && new.me.master.is_none() && !new.view.iter().any(|n| stranger(n.id));

@@ -7,8 +7,7 @@ use slotproof_model::{NodeId, Slot};
 
 use super::Run;
 use super::gate::Gate;
-use crate::admin::manager::{Console, Member, Survey, before_first_slot, failed};
-use crate::admin::reshard::Move;
+use crate::admin::manager::{Console, Member, Move, Survey, before_first_slot, failed};
 
 /// Claims the shards again if the run has released them, and renews the survey.
 ///

@@ -19,9 +19,8 @@ use super::owners::{Place, Transfer};
 use super::watch::{Cause, Watch};
 use crate::admin::manager::jobs::{self, Job, MAX_ATTEMPTS, Phase, called, shown};
 use crate::admin::manager::shell::quote;
-use crate::admin::manager::{AGREEMENT, Console, Progress, Survey, counted, failed, set_of, within};
+use crate::admin::manager::{AGREEMENT, Console, Move, Progress, Survey, counted, failed, set_of, within};
 use crate::admin::observe::Reading;
-use crate::admin::reshard::Move;
 use crate::admin::resp::Value;
 
 /// The greatest number of jobs for the same slots.

@@ -13,10 +13,11 @@ use std::time::{Duration, Instant};
 
 use slotproof_model::NodeId;
 
+use crate::admin::client::{Access, Peer};
 use crate::admin::manager::sightings::Addresses;
-use crate::admin::manager::{Console, enter, failed};
+use crate::admin::manager::{Console, failed};
 use crate::admin::observe::Reading;
-use crate::admin::reshard::{Access, BARRIER_CHANNEL, Peer};
+use crate::admin::reshard::BARRIER_CHANNEL;
 use crate::admin::resp::Value;
 
 const CHANNEL: &str = "slotproof:claim";
@@ -125,7 +126,7 @@ impl Subscription {
     }
 
     fn open(address: &str, channel: &'static str, access: &Access) -> io::Result<Option<Self>> {
-        let mut it = Self { peer: enter(address, access)?, channel };
+        let mut it = Self { peer: Peer::at(address, access)?, channel };
         // Unlike CLIENT SETNAME, this needs no permission.
         it.peer.call(&["HELLO", "2", "SETNAME", &format!("slotproof-pid-{}", std::process::id())])?;
         Ok(it.renew()?.then_some(it))
@@ -161,7 +162,7 @@ impl Subscription {
 
 /// Counts the subscribers of a channel at one node, if the user may.
 fn subscribers(address: &str, channel: &str, access: &Access) -> io::Result<Option<i64>> {
-    let mut peer = enter(address, access)?;
+    let mut peer = Peer::at(address, access)?;
     let count = match peer.call(&["PUBSUB", "NUMSUB", channel])? {
         Value::Array(mut pair) => pair.pop(),
         // PUBLISH also counts the clients that subscribe to a pattern.

@@ -9,13 +9,13 @@ use slotproof_model::recipe::outcome::Goal;
 use slotproof_model::{Epoch, NodeId, SLOTS, SavedNode, SlotSet};
 
 use super::{Run, change, destroy};
+use crate::admin::client::{Access, Peer};
 use crate::admin::manager::layout::{Roles, offending, roles, shares};
 use crate::admin::manager::{
-    Console, JOINING, Member, Newcomer, Survey, accepted, check, enter, failed, ranges_text, set_of, within,
+    Console, JOINING, Member, Newcomer, Survey, accepted, check, failed, ranges_text, set_of, within,
 };
 use crate::admin::observe::Reading;
 use crate::admin::readiness;
-use crate::admin::reshard::Access;
 
 /// The cluster to create.
 #[derive(Clone, Debug, Default)]
@@ -93,7 +93,7 @@ impl<'a> Plan<'a> {
 pub fn create(console: &mut dyn Console, wanted: &Create, access: &Access) -> io::Result<()> {
     change(console, |console, run| {
         let ask = |address: &String| {
-            Newcomer::ask(enter(address, access)?).and_then(|_| Member::at(address, access))
+            Newcomer::ask(Peer::at(address, access)?).and_then(|_| Member::at(address, access))
         };
         let members = wanted.nodes.iter().map(ask).collect::<io::Result<_>>()?;
         let entry = wanted.nodes.first().cloned().unwrap_or_default();
@@ -112,7 +112,7 @@ pub fn create(console: &mut dyn Console, wanted: &Create, access: &Access) -> io
 fn form(console: &mut dyn Console, run: &mut Run, survey: &mut Survey, wanted: &Create) -> io::Result<()> {
     let mut nodes: Vec<Newcomer> = Vec::with_capacity(wanted.nodes.len());
     for address in &wanted.nodes {
-        let node = Newcomer::ask(enter(address, &survey.access)?)?;
+        let node = Newcomer::ask(Peer::at(address, &survey.access)?)?;
         if nodes.iter().any(|n| n.id == node.id) {
             return Err(failed(format!("[ERR] Node {address} is named twice.")));
         }

@@ -9,12 +9,12 @@ use slotproof_model::recipe::outcome::Goal;
 
 use super::replace::follow::await_file;
 use super::{MemberOptions, Run, change, destroy, views};
+use crate::admin::client::Access;
 use crate::admin::manager::copies::{spare_last_copy, survey_after_loads};
 use crate::admin::manager::removal::{named, removable};
 use crate::admin::manager::{Console, Member, Survey, failed, jobs, locked_out, quote};
 use crate::admin::observe::Reading;
 use crate::admin::readiness;
-use crate::admin::reshard::Access;
 
 /// How long one reading of the shard serves while nodes forget the leaver. A reading for each node of
 /// a large cluster could outlast the minute in which all must forget it.

@@ -10,6 +10,7 @@ use slotproof_model::{Flags, NodeId};
 
 use super::replace::follow::await_file;
 use super::{MemberOptions, Run, change, destroy, views};
+use crate::admin::client::{Access, Peer};
 use crate::admin::manager::candidate::{Candidate, Start};
 use crate::admin::manager::sightings::Addresses;
 use crate::admin::manager::{
@@ -17,7 +18,6 @@ use crate::admin::manager::{
 };
 use crate::admin::observe::{Link, Reading};
 use crate::admin::readiness;
-use crate::admin::reshard::{Access, Peer};
 
 /// How long to wait for the replica. A node ends an unsuccessful manual failover after five
 /// seconds.

@@ -12,10 +12,10 @@ use slotproof_node::data::EncodingLimits;
 use slotproof_node::rdb::{Item, RdbReader};
 
 use super::replace::digest::{Reading, read_keys};
-use crate::admin::manager::info::directive;
-use crate::admin::manager::{enter, failed};
+use crate::admin::client::info::directive;
+use crate::admin::client::{Access, Peer};
+use crate::admin::manager::failed;
 use crate::admin::observe::{self, Link};
-use crate::admin::reshard::{Access, Peer};
 
 /// Keys and fields that expire within this time are left out, because only one dump may have them.
 const EXPIRING: Duration = Duration::from_secs(10);
@@ -26,7 +26,7 @@ const READS_WHEN_DOWN: &str = "cluster-allow-reads-when-down";
 /// Whether two nodes have the same keys, values and expiries. If both send a dump, functions count too.
 pub(super) fn are_equal(addresses: [&str; 2], access: &Access) -> io::Result<bool> {
     for [one, other] in [addresses, [addresses[1], addresses[0]]] {
-        let link = observe::Reading::of_info(&mut enter(one, access)?)?.link();
+        let link = observe::Reading::of_info(&mut Peer::at(one, access)?)?.link();
         if link.is_some_and(|link| link != Link::Up) {
             return with_reads(one, access, |replica| has_equal_keys(replica, other, access));
         }
@@ -73,8 +73,8 @@ fn with_reads(
     access: &Access,
     work: impl FnOnce(&mut Peer) -> io::Result<bool>,
 ) -> io::Result<bool> {
-    let set = |value| enter(address, access)?.command(&["CONFIG", "SET", READS_WHEN_DOWN, value]);
-    let mut replica = enter(address, access)?;
+    let set = |value| Peer::at(address, access)?.command(&["CONFIG", "SET", READS_WHEN_DOWN, value]);
+    let mut replica = Peer::at(address, access)?;
     replica.command(&["READONLY"])?;
     // Without CONFIG, the reads still work while the replica does not know that the cluster is down.
     let is_set = directive(&mut replica, READS_WHEN_DOWN)?.is_ok_and(|it| it == "no") && set("yes").is_ok();
@@ -122,7 +122,7 @@ fn visit_dump(
     visit: &mut dyn FnMut(&[Item]) -> io::Result<()>,
 ) -> io::Result<()> {
     let mut reader = RdbReader::new(EncodingLimits::default(), true).with_max_value(MAX_VALUE);
-    let (mut peer, mut is_whole) = (enter(address, access)?, false);
+    let (mut peer, mut is_whole) = (Peer::at(address, access)?, false);
     announce_version(&mut peer)?;
     peer.dump(&mut |piece| {
         reader.feed(piece);

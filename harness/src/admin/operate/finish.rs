@@ -9,9 +9,10 @@ use slotproof_model::recipe::outcome::{Break, Cause, Goal, Outcome, judge};
 use slotproof_model::recipe::sighting::{Sightings, is_ahead_of_master};
 
 use super::run::Run;
+use crate::admin::client::Peer;
 use crate::admin::manager::jobs::shown;
 use crate::admin::manager::{
-    AGREEMENT, Console, WayOn, copies, counted, doubt, enter, failed, is_doubt, quote, sightings, within,
+    AGREEMENT, Console, WayOn, copies, counted, doubt, failed, is_doubt, quote, sightings, within,
 };
 use crate::admin::observe::Reading;
 
@@ -120,7 +121,7 @@ impl Run {
     }
 
     fn awaits_loading(&self, after: &Sightings) -> bool {
-        let read = |id| Reading::take(&mut enter(&self.called(id), &self.access)?);
+        let read = |id| Reading::take(&mut Peer::at(&self.called(id), &self.access)?);
         let mut silent = self.intent.nodes.iter().filter(|id| !after.contains_key(id));
         silent.any(|id| read(id).is_ok_and(|reading| reading.is_loading() == Some(true)))
     }

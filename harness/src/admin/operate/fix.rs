@@ -31,6 +31,7 @@ use super::misplaced::bring_home;
 use super::moves::{look_again, resume_journals};
 use super::slots::{SlotRepairs, is_up};
 use super::{Run, change, found_jobs};
+use crate::admin::client::Access;
 use crate::admin::manager::health::{report, report_hidden, with_hidden};
 use crate::admin::manager::hidden::Hidden;
 use crate::admin::manager::jobs::{Job, Jobs};
@@ -41,7 +42,6 @@ use crate::admin::manager::{
     misplaced, moved, not_explored, wait_for_agreement, within,
 };
 use crate::admin::planner::MoveOptions;
-use crate::admin::reshard::Access;
 
 /// All options of `fix`. Begin with the default, and set fields.
 #[derive(Clone, Debug, Default)]

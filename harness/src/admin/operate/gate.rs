@@ -8,12 +8,13 @@ use std::time::{Duration, Instant};
 use slotproof_model::{NodeId, Slot};
 
 use super::owners::node_timeout;
+use crate::admin::client::Access;
 use crate::admin::manager::{
-    AGREEMENT, Console, Member, Survey, WayOn, copies, failed, jobs, quote, set_of, within,
+    AGREEMENT, Console, Member, Move, Survey, WayOn, copies, failed, jobs, quote, set_of, within,
 };
+use crate::admin::observe::{Checked, LargeKeys};
 use crate::admin::planner::{AcceptedRisks, MoveOptions, PlanFirst};
 use crate::admin::readiness::{self, Filling, Lack, NextMove, Readiness, Reason};
-use crate::admin::reshard::{Access, Checked, LargeKeys, Move};
 
 /// The time limit for one reply. A node that stands still is asked again, so this can be short.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(5);

@@ -17,11 +17,11 @@ use slotproof_model::{NodeId, Slot};
 use super::misplaced;
 use super::moves::{step, stopped};
 use super::slots::SlotRepairs;
-use crate::admin::manager::{Console, Permit, Survey, accepted, counted, failed, not_explored, set_of};
+use crate::admin::manager::{Console, Move, Permit, Survey, accepted, counted, failed, not_explored, set_of};
 use crate::admin::observe::{count_redirections, count_writes};
 use crate::admin::planner::MoveOptions;
 use crate::admin::readiness::{Filling, Receiver};
-use crate::admin::reshard::{Gathered, Move, MoveStep, Operator, Transport};
+use crate::admin::reshard::{Gathered, MoveStep, Operator, Transport};
 
 /// How long a source must send no client to a target before the keys there count as unused.
 const QUIET: Duration = Duration::from_secs(1);

@@ -15,15 +15,15 @@ use super::{FixOptions, Run, add_node, del_node, destroy, failover, newer_replic
 use crate::admin::audit::cure::{self, Cure};
 use crate::admin::audit::has_outdated_address;
 use crate::admin::audit::verdict::{self, Demand};
+use crate::admin::client::{Access, Peer};
 use crate::admin::manager::outside::let_in_named;
 use crate::admin::manager::roster::Roster;
 use crate::admin::manager::sightings::Addresses;
 use crate::admin::manager::{
-    Console, JOINING, Member, Permit, Survey, Way, accepted, copies, doubt, enter, failed, is_doubt, moved,
+    Console, JOINING, Member, Permit, Survey, Way, accepted, copies, doubt, failed, is_doubt, moved,
     not_explored, replicas, wait_for_agreement, within,
 };
 use crate::admin::readiness;
-use crate::admin::reshard::Access;
 
 /// How often the nodes are asked for further cures of one kind.
 const MAX_ROUNDS: usize = 12;
@@ -293,7 +293,7 @@ impl<'a> Healing<'a> {
         copying: &mut Vec<[NodeId; 2]>,
     ) -> io::Result<()> {
         copying.drain(..).try_for_each(|pair| {
-            let [replica, master] = pair.map(|id| enter(&roster.called(&id), self.access));
+            let [replica, master] = pair.map(|id| Peer::at(&roster.called(&id), self.access));
             synchronise(console, &mut master?, &mut replica?, STALL_TIME)
         })
     }

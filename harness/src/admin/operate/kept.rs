@@ -5,8 +5,9 @@
 
 use std::io;
 
+use crate::admin::client::short;
 use crate::admin::manager::{Console, Survey, counted, doubt, failed, quote};
-use crate::admin::reshard::{Kept, short};
+use crate::admin::reshard::{Kept, Operator};
 
 /// The greatest number of missing keys of one file that are named. A usual batch has ten.
 const MAX_NAMED: usize = 10;
@@ -53,7 +54,7 @@ fn settle(
     let [owner] = survey.claimants(slot)[..] else {
         return Ok(Some(format!("Slot {slot} may lack the keys in {path:?}, and its owner does not answer")));
     };
-    let missing = kept.read_back(&mut survey.operator()?, owner, may_revive);
+    let missing = kept.read_back(&mut Operator::of_survey(survey)?, owner, may_revive);
     let missing = missing.map_err(|e| failed(format!("slot {slot} may lack the keys in {path:?}: {e}")))?;
     let owner = survey.called(&owner);
     let share = format!("{} of the {}", missing.len(), counted(kept.key_count(), "key"));

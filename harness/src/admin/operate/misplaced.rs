@@ -8,8 +8,8 @@ use slotproof_model::recipe::{Command, Step};
 use super::slots::SlotRepairs;
 use crate::admin::manager::misplaced::{FOUND_AGAIN, Misplaced, report};
 use crate::admin::manager::troubles::Holders;
-use crate::admin::manager::{Console, Health, Permit, Survey, counted, failed, set_of};
-use crate::admin::reshard::{Gathered, Move, MoveStep, Transport};
+use crate::admin::manager::{Console, Health, Move, Permit, Survey, counted, failed, set_of};
+use crate::admin::reshard::{Gathered, MoveStep, Transport};
 
 /// The greatest number of keys with two values that are printed.
 const MAX_SHOWN: usize = 10;

@@ -14,17 +14,18 @@ use super::gate::Gate;
 use super::kept::{read_back, with_doubts};
 use super::tally::Tally;
 use super::{Run, answered, change, found_jobs};
+use crate::admin::client::Access;
 use crate::admin::manager::choose::{self, all_sources, master, number, taken, unknown};
 use crate::admin::manager::health::report;
 use crate::admin::manager::shell::quote;
 use crate::admin::manager::{
-    Console, Health, MAX_LISTED_SLOTS, Member, OpenSlot, Progress, Rebalance, Reshard, Survey, accepted,
-    before_first_slot, counted, failed, is_doubt, jobs, ranges_text, set_of, wait_for_agreement,
+    Console, Health, MAX_LISTED_SLOTS, Member, Move, OpenSlot, Progress, Rebalance, Reshard, Survey,
+    accepted, before_first_slot, counted, failed, is_doubt, jobs, ranges_text, set_of, wait_for_agreement,
 };
-use crate::admin::observe::Reading;
+use crate::admin::observe::{Checked, Reading};
 use crate::admin::planner::{self, Choice, MoveOptions, MoveTerms, PlanFirst, Strategy};
 use crate::admin::readiness::Needs;
-use crate::admin::reshard::{Access, Checked, Move, MoveStep, Operator, has_saved_journals};
+use crate::admin::reshard::{MoveStep, Operator, has_saved_journals};
 use crate::text::list;
 
 /// A guarded move can have one slot in each group. Readiness is asked again after the slots that it has
@@ -348,7 +349,7 @@ pub(super) fn resume_journals(
     if !has_saved_journals() {
         return Ok(false);
     }
-    let mut operator = survey.operator()?;
+    let mut operator = Operator::of_survey(survey)?;
     let ended = operator.resume_journals(may_lag);
     for text in operator.take_doubts() {
         // No later run finds this out again, and an error may end this one before its verdict.
@@ -471,7 +472,7 @@ fn after_failure(survey: &Survey, now: Option<Survey>, plan: &[Move], done: usiz
 
 /// Returns an operator that moves slots with these options.
 pub(super) fn operator(survey: &Survey, how: &MoveOptions) -> io::Result<Operator> {
-    let mut operator = survey.operator()?;
+    let mut operator = Operator::of_survey(survey)?;
     for role in survey.roles() {
         role.master.into_iter().for_each(|master| operator.note_replica(role.id, master));
     }

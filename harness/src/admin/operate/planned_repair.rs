@@ -10,10 +10,11 @@ use super::kept::{read_back, with_doubts};
 use super::misplaced::CONSENT;
 use super::moves::resume_journals;
 use super::{FixOptions, change};
+use crate::admin::client::Access;
 use crate::admin::manager::replicas::close_stale_marks;
 use crate::admin::manager::{self, Console, Permit, Survey, accepted, quote};
 use crate::admin::planner::{Limits, Sight, examine};
-use crate::admin::reshard::{Access, Gathered, Keep, Transport};
+use crate::admin::reshard::{Gathered, Keep, Operator, Transport};
 
 /// The greatest number of rounds in which a cluster is examined and repaired.
 const MAX_ROUNDS: usize = 5;
@@ -99,7 +100,7 @@ fn repair(
             repair.new_masters.iter().try_for_each(|promotion| promotion.carry_out(&mut survey))?;
             continue;
         }
-        let mut operator = survey.operator()?;
+        let mut operator = Operator::of_survey(&survey)?;
         for treatment in &repair.treatments {
             for slot in treatment.set.iter() {
                 let (mut done, how) = (Gathered::default(), (Keep::Both, Transport::Migrate));

@@ -10,10 +10,10 @@ use slotproof_model::recipe::outcome::{Goal, Intent};
 use slotproof_model::recipe::sighting::Sightings;
 
 use super::claim::Claim;
+use crate::admin::client::{Access, Lookout};
 use crate::admin::manager::placement::Seat;
 use crate::admin::manager::sightings::{self, Addresses};
 use crate::admin::manager::{Console, Survey, copies, failed};
-use crate::admin::reshard::{Access, Lookout};
 
 /// One run of a command. [`change`](super::change) makes it, and judges it in the end.
 #[derive(Default)]

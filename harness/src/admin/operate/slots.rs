@@ -17,11 +17,11 @@ use super::moves::{operator, show_warnings, step, stopped};
 use crate::admin::manager::hidden::Hidden;
 use crate::admin::manager::troubles::{Holders, holders, masters, troubles};
 use crate::admin::manager::{
-    AGREEMENT, Console, Health, Survey, accepted, failed, forgotten, masterless, not_explored, ranges_text,
-    set_of, within,
+    AGREEMENT, Console, Health, Move, Survey, accepted, failed, forgotten, masterless, not_explored,
+    ranges_text, set_of, within,
 };
 use crate::admin::planner::{CheckedRepair, Checker, MoveOptions, PlanFirst};
-use crate::admin::reshard::{Gathered, Move, MoveStep, Operator, Transport};
+use crate::admin::reshard::{Gathered, MoveStep, Operator, Transport};
 
 /// What no world of a repair has.
 const NOT_IN_WORLDS: &str =

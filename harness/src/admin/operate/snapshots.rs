@@ -10,10 +10,10 @@ use slotproof_model::recipe::sighting::{Sighting, Sightings, leader};
 
 use super::Run;
 use super::replace::follow::catch_up;
-use crate::admin::manager::{AGREEMENT, Console, enter, failed, within};
+use crate::admin::client::Peer;
+use crate::admin::client::info::refusal;
+use crate::admin::manager::{AGREEMENT, Console, failed, within};
 use crate::admin::observe::Reading;
-use crate::admin::reshard::Peer;
-use crate::admin::reshard::info::refusal;
 use crate::admin::resp::Value;
 
 /// How long the masters may take for their snapshots, and then the replicas.
@@ -89,7 +89,7 @@ impl Run {
     /// Returns `None` for a node that does not rely on snapshots. A cache without files must not get
     /// one, because it would load the stale keys at its next start.
     fn prepare(&self, (id, master): (NodeId, Option<NodeId>)) -> io::Result<Option<Snapshot>> {
-        let open = |id| enter(&self.addresses[&id], &self.access);
+        let open = |id| Peer::at(&self.addresses[&id], &self.access);
         let mut peer = open(id)?;
         let relies = Reading::of_info(&mut peer)?.relies_on_snapshots(&mut peer)?;
         if !relies.ok_or_else(|| unsupported("CONFIG GET does not show whether it saves any".into()))? {

@@ -2,10 +2,9 @@
 
 use std::io;
 
-use crate::admin::manager::{Console, Survey, failed, jobs};
+use crate::admin::manager::{Console, Move, Survey, failed, jobs};
 use crate::admin::observe::Reading;
 use crate::admin::planner::{MoveOptions, PlanFirst, Strategy};
-use crate::admin::reshard::Move;
 
 impl MoveOptions {
     /// Like [`Self::wanted`], and leaves out an atomic migration that the nodes would refuse.

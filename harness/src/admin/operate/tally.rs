@@ -7,9 +7,8 @@ use std::time::Instant;
 
 use slotproof_model::NodeId;
 
-use crate::admin::manager::{Console, Event, JobProgress, Progress, Survey, Work};
-use crate::admin::observe::Reading;
-use crate::admin::reshard::{Checked, Move};
+use crate::admin::manager::{Console, Event, JobProgress, Move, Progress, Survey, Work};
+use crate::admin::observe::{Checked, Reading};
 
 /// A slot without keys takes about as long as this number of keys.
 const KEYS_PER_SLOT: u64 = 500;

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use serde::Serialize;
 
+use crate::admin::client::Peer;
 use crate::admin::manager::{bytes, counted, duration};
-use crate::admin::reshard::Peer;
 
 /// The size of a change, and the time that it takes without its plan.
 #[derive(Clone, Copy, Debug, Serialize)]

@@ -14,10 +14,10 @@ use super::harmful;
 use super::snapshot::Node;
 use super::trial::Trial;
 use super::{Faults, Part, Way};
+use crate::admin::client::short;
 use crate::admin::manager::candidate::{Start, too_few_votes};
 use crate::admin::manager::{self, Survey};
 use crate::admin::observe::{Link, Reading};
-use crate::admin::reshard::short;
 
 /// A replica that shall replace its master.
 #[derive(Clone, Debug)]

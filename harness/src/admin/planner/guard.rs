@@ -9,11 +9,10 @@ use super::accepted::{AcceptedRisks, Risk};
 use super::effort::{Planned, with_processor_time};
 use super::moves::{Choice, Moves};
 use super::tried::{Harm, Tried};
-use super::{By, Faults, Limits, MoveTerms, Report, Strategy, Tool};
+use super::{Faults, Limits, MoveTerms, Report, Strategy, Tool};
 use super::{MoveOptions, PlanFirst, briefing};
 use crate::admin::manager::replacement::Replacement;
-use crate::admin::manager::{Console, Event, Survey, WayOn, accepted, before_first_slot};
-use crate::admin::reshard::Move;
+use crate::admin::manager::{Console, Event, Move, Survey, WayOn, accepted, before_first_slot};
 use crate::report::check::limits::Limit;
 
 const USUAL_RISK: &str = "a crash can lose unsaved or unreplicated writes";
@@ -56,7 +55,7 @@ pub(crate) fn choose(
     };
     console.step_detail(format_args!("Planning: can clients lose keys while these slots move?"));
     let faults = Faults { crashes, ..Faults::default() };
-    let limits = Limits { faults, by: By::Slotproof, time: how.plan_time };
+    let limits = Limits { faults, by: Tool::Slotproof, time: how.plan_time };
     let (planned, choice) = with_processor_time(console, limits, |limits, before_search| {
         let read = Moves::read(survey, moves, Tool::Slotproof, terms);
         if let (Err(e), Strategy::Atomic) = (&read, wanted) {
@@ -90,7 +89,7 @@ pub(crate) fn allow_replacement(
     };
     console.step_detail(format_args!("Planning: can the new node hold the data, and can clients lose keys?"));
     let faults = Faults { crashes, ..Faults::default() };
-    let limits = Limits { faults, by: By::Slotproof, time: how.plan_time };
+    let limits = Limits { faults, by: Tool::Slotproof, time: how.plan_time };
     let (planned, ()) = with_processor_time(console, limits, |limits, before_search| {
         Ok((super::replace::plan(replacement, limits, Some((how.accepted, before_search)))?, ()))
     })

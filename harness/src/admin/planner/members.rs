@@ -14,9 +14,9 @@ use super::report::Report;
 use super::strategy::Tool;
 use super::trial::Trial;
 use super::{Faults, Limits, Part, Way, doubts, study};
+use crate::admin::client::Peer;
 use crate::admin::manager::{Add, Survey};
 use crate::admin::readiness;
-use crate::admin::reshard::Peer;
 
 /// What these worlds leave out.
 const ELECTIONS: &str = "elections before the last command, which comes long before the node timeout";

@@ -64,11 +64,11 @@ use std::io;
 use slotproof_model::SlotSet;
 use slotproof_model::recipe::membership::{Consent, Step};
 
+use crate::admin::client::Access;
 use crate::admin::manager::choose::{existing, gathered, master, unknown};
 use crate::admin::manager::removal::{named, removable};
-use crate::admin::manager::{self, Health, Survey, copies};
+use crate::admin::manager::{self, Health, Move, Survey, copies};
 use crate::admin::readiness;
-use crate::admin::reshard::{Access, Move};
 
 pub use accepted::AcceptedRisks;
 pub use answer::{Answer, Remedy};
@@ -93,7 +93,7 @@ pub use risks::Risks;
 pub use saved::SavedCluster;
 pub use server::{RulesUsed, Server};
 pub use snapshot::{Node, Snapshot};
-pub use strategy::{By, Strategy, Tool};
+pub use strategy::{Strategy, Tool};
 pub use theorem::{Assumption, Theorem};
 pub use tried::{Cause, Finding, Harm, Tried};
 pub(crate) use unmodified::replaced_targets;
@@ -107,7 +107,7 @@ const MEMBER_STAYS: &str = "the new master does not fail permanently while it is
 /// # Errors
 /// When the cluster is not in order, the change is not possible, or a node does not answer.
 pub fn report(entry: &str, access: &Access, change: &Change, limits: &Limits) -> io::Result<Report> {
-    report_for(entry, access, change, limits, limits.by.into(), Strategy::Auto)
+    report_for(entry, access, change, limits, limits.by, Strategy::Auto)
 }
 
 /// Like [`report`], for a tool that replaces [`Limits::by`], and for the way in which it moves slots.

@@ -24,10 +24,9 @@ use super::{
     Answer, Evidence, Faults, Limits, Part, Way, doubts, handover, preflight, slots, study, unforwarded,
     unmodified,
 };
-use crate::admin::manager::{Survey, jobs};
-use crate::admin::observe::Reading;
+use crate::admin::manager::{Move, Survey, jobs};
+use crate::admin::observe::{Checked, Reading};
 use crate::admin::readiness;
-use crate::admin::reshard::{Checked, Move};
 
 /// How the slots of a change move.
 #[derive(Debug, Default)]

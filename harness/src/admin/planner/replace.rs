@@ -16,10 +16,10 @@ use super::report::Report;
 use super::snapshot::Facts;
 use super::trial::Trial;
 use super::{Faults, Limits, Part, Way, doubts, preflight, study};
+use crate::admin::client::Access;
 use crate::admin::manager::replacement::{Replacement, Stage};
 use crate::admin::manager::{Seen, bytes, counted};
 use crate::admin::readiness;
-use crate::admin::reshard::Access;
 
 /// Plans `slotproof cluster replace`: the node at `new` takes the place of the node at `old` (both
 /// `host:port`). Of a replacement that was interrupted, only the remaining steps are planned.
@@ -59,7 +59,7 @@ pub(super) fn plan(
     if replacement.needs_failover() && cluster.replicas_of(&old).iter().any(|n| n.id != new) {
         notes.not_tried.push("the other replicas of the shard during the failover".into());
     }
-    let way = Way { tool: limits.by.into(), by_role: true, ..Way::default() };
+    let way = Way { tool: limits.by, by_role: true, ..Way::default() };
     let mut report =
         study::answer_with(&cluster, &replacement.survey.entry, &parts, (limits, way), notes, before_search)?;
     report.outline = outline(replacement, &facts);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::accepted::AcceptedRisks;
 use super::faults::Faults;
-use super::strategy::{By, Strategy};
+use super::strategy::{Strategy, Tool};
 use crate::admin::manager::{self, Add, Rebalance, Reshard};
 
 /// A change that is planned.
@@ -29,7 +29,7 @@ pub struct Limits {
     /// How often each kind of fault may happen in one run.
     pub faults: Faults,
     /// The tool that sends the commands.
-    pub by: By,
+    pub by: Tool,
     /// The time limit for all searches together.
     pub time: Duration,
 }

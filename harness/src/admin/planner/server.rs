@@ -8,8 +8,8 @@ use slotproof_model::recipe::Atomic;
 use slotproof_model::rules::{Coverage, Product, Rules, Version, parse_version};
 
 use super::settings::Settings;
-use crate::admin::reshard::info::version;
-use crate::admin::reshard::short;
+use crate::admin::client::info::version;
+use crate::admin::client::short;
 
 /// The program that a node runs.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

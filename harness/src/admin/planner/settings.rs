@@ -8,7 +8,7 @@ use std::io;
 use slotproof_model::Rules;
 use slotproof_model::check::scenario::DirectiveSpec;
 
-use crate::admin::reshard::Peer;
+use crate::admin::client::Peer;
 use crate::admin::resp::Value;
 
 /// The events in which a directive can decide a step. A world has some of them.

@@ -9,7 +9,7 @@ use slotproof_model::NodeId;
 use slotproof_model::recipe::Atomic;
 
 use super::snapshot::{Node, Snapshot};
-use crate::admin::reshard::Move;
+use crate::admin::manager::Move;
 
 /// The way in which slots move.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
@@ -27,17 +27,7 @@ pub enum Strategy {
     KeyByKey,
 }
 
-/// The tool that sends the commands. The order of the commands depends on it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum By {
-    /// `slotproof cluster`
-    #[default]
-    Slotproof,
-    /// `redis-cli --cluster`
-    RedisCli,
-}
-
-/// The program that sends the commands. Unlike [`By`], this list can grow.
+/// The program that sends the commands. The order of the commands depends on it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Tool {
@@ -78,15 +68,6 @@ impl FromStr for Tool {
             "redis-cli" => Ok(Self::RedisCli),
             "valkey-cli" => Ok(Self::ValkeyCli),
             _ => Err("use slotproof, redis-cli or valkey-cli".into()),
-        }
-    }
-}
-
-impl From<By> for Tool {
-    fn from(by: By) -> Self {
-        match by {
-            By::Slotproof => Self::Slotproof,
-            By::RedisCli => Self::RedisCli,
         }
     }
 }

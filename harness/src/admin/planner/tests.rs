@@ -172,14 +172,14 @@ fn many_pairs_of_masters_have_few_worlds() {
 }
 
 /// Plans a reshard of the first slots from the first master to the second.
-fn planned(snapshot: &Cluster, slots: u16, by: By, faults: Faults) -> Answer {
+fn planned(snapshot: &Cluster, slots: u16, by: Tool, faults: Faults) -> Answer {
     let limits = Limits { faults, by, time: UNLIMITED };
     let part = Box::new(pair(snapshot, slots));
     let report = study::answer(
         snapshot,
         "10.0.0.1:7000",
         &[part],
-        (&limits, Way { tool: by.into(), ..Way::default() }),
+        (&limits, Way { tool: by, ..Way::default() }),
         Notes::default(),
     );
     report.unwrap_or_else(|e| panic!("{e}")).answer
@@ -190,19 +190,19 @@ fn an_order_that_loses_a_slot_is_found_and_a_better_one() {
     // Source and target both have the greatest epoch, so the claim of the target is not newer
     // (H08).
     let snapshot = cluster(&[(0..1000, 9), (1000..2000, 9), (2000..3000, 1)], &[], "redis_7_0");
-    let answer = planned(&snapshot, 10, By::RedisCli, Faults::default());
+    let answer = planned(&snapshot, 10, Tool::RedisCli, Faults::default());
     assert!(!answer.safe && answer.without_faults == Harm::KeyLost, "{answer}");
     assert!(answer.remedies.iter().any(|r| r.text.contains("slotproof cluster")), "{answer}");
     let text = answer.to_string();
     assert!(text.contains("NOT SAFE, even without a fault") && text.contains("10.0.0.1:7001"), "{text}");
     assert!(!text.contains("node_"), "{text}");
-    let answer = planned(&snapshot, 10, By::Slotproof, Faults::default());
+    let answer = planned(&snapshot, 10, Tool::Slotproof, Faults::default());
     assert!(answer.safe && answer.complete, "{answer}");
 }
 
 #[test]
 fn a_reshard_without_replicas_survives_a_crash() {
-    let answer = planned(&cluster(&masters(50), &[], "redis_7_0"), 10, By::Slotproof, ONE_CRASH);
+    let answer = planned(&cluster(&masters(50), &[], "redis_7_0"), 10, Tool::Slotproof, ONE_CRASH);
     assert!(answer.safe && answer.complete, "{answer}");
     assert!(
         answer.to_string().starts_with("The cluster of 10.0.0.1:7000: 50 nodes, 50 masters with slots"),
@@ -215,7 +215,7 @@ fn a_reshard_without_replicas_survives_a_crash() {
 #[test]
 #[ignore = "slow"]
 fn a_power_failure_can_undo_a_move_of_redis() {
-    let of = |rules| planned(&cluster(&masters(3), &[], rules), 10, By::Slotproof, ONE_POWER_FAILURE);
+    let of = |rules| planned(&cluster(&masters(3), &[], rules), 10, Tool::Slotproof, ONE_POWER_FAILURE);
     let answer = of("redis_7_0");
     assert!(answer.without_faults < Harm::Unreachable, "{answer}");
     let text = answer.to_string();
@@ -240,9 +240,9 @@ fn a_power_failure_can_undo_a_move_of_redis() {
 fn a_power_failure_can_undo_a_later_slot_only() {
     let mut snapshot = cluster(&masters(3), &[], "hardened");
     snapshot.nodes[1].server = cluster(&masters(1), &[], "redis_7_0").nodes[0].server.clone();
-    let one = planned(&snapshot, 1, By::Slotproof, ONE_POWER_FAILURE);
+    let one = planned(&snapshot, 1, Tool::Slotproof, ONE_POWER_FAILURE);
     assert!(one.safe && one.complete, "{one}");
-    let two = planned(&snapshot, 2, By::Slotproof, ONE_POWER_FAILURE);
+    let two = planned(&snapshot, 2, Tool::Slotproof, ONE_POWER_FAILURE);
     let unsafe_worlds = two.trials.iter().filter(|t| t.harm() >= Harm::Unreachable);
     let faults: Vec<&str> = unsafe_worlds.map(|t| t.fault.as_str()).collect();
     assert_eq!(faults, ["a node loses power after other slots have moved and restarts at once"], "{two}");
@@ -252,7 +252,7 @@ fn a_power_failure_can_undo_a_later_slot_only() {
 /// client has deleted it.
 #[test]
 fn a_cut_can_break_off_a_migrate() {
-    let answer = planned(&cluster(&masters(3), &[], "redis_7_0"), 10, By::Slotproof, ONE_CUT);
+    let answer = planned(&cluster(&masters(3), &[], "redis_7_0"), 10, Tool::Slotproof, ONE_CUT);
     assert!(answer.complete && answer.without_faults < Harm::KeyReturns, "{answer}");
     assert!(answer.with_faults >= Harm::KeyReturns, "{answer}");
     let text = answer.to_string();
@@ -274,7 +274,7 @@ const TWO_CRASHES: Faults = Faults { crashes: 2, ..ONE_CRASH };
 #[test]
 #[ignore = "long: 15 s"]
 fn a_reshard_without_replicas_survives_two_crashes() {
-    let answer = planned(&cluster(&masters(3), &[], "redis_7_0"), 10, By::Slotproof, TWO_CRASHES);
+    let answer = planned(&cluster(&masters(3), &[], "redis_7_0"), 10, Tool::Slotproof, TWO_CRASHES);
     assert!(answer.safe && answer.complete, "{answer}");
     let text = answer.to_string();
     assert!(
@@ -458,7 +458,7 @@ fn no_failover_removes_no_crash_from_the_search() {
 
 #[test]
 fn the_headline_names_a_deleted_key_that_comes_back() {
-    let answer = planned(&cluster(&masters(3), &[], "redis_7_0"), 10, By::Slotproof, ONE_CUT);
+    let answer = planned(&cluster(&masters(3), &[], "redis_7_0"), 10, Tool::Slotproof, ONE_CUT);
     let headline = answer.headline(&Notes::default());
     assert!(answer.safe && headline.contains(Harm::KeyReturns.noun()), "{headline}");
 }
@@ -508,7 +508,7 @@ impl Part for Chosen {
 /// Returns the report of a plan that has only these worlds.
 fn studied(snapshot: &Cluster, worlds: impl Fn(&Way) -> Vec<Trial>) -> Report {
     let part = Chosen([None, Some("hardened")].map(|rules| worlds(&Way { rules, ..Way::default() })));
-    let limits = Limits { faults: ONE_CRASH, by: By::Slotproof, time: UNLIMITED };
+    let limits = Limits { faults: ONE_CRASH, by: Tool::Slotproof, time: UNLIMITED };
     study::answer(snapshot, "", &[Box::new(part)], (&limits, Way::default()), Notes::default())
         .expect("a plan")
 }

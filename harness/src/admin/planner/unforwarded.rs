@@ -12,10 +12,9 @@ use super::notes::Notes;
 use super::snapshot::Snapshot;
 use super::trial::Round;
 use super::tried::{Finding, Harm, Tried};
-use crate::admin::manager::Survey;
+use crate::admin::client::info::Info;
+use crate::admin::manager::{Move, Survey};
 use crate::admin::observe::Reading;
-use crate::admin::reshard::Move;
-use crate::admin::reshard::info::Info;
 
 /// A kind of request that is lost while a job runs.
 struct Unforwarded {

@@ -7,9 +7,9 @@ use std::io;
 use slotproof_model::{NodeId, key_slot};
 
 use super::cluster::Cluster;
-use crate::admin::manager::{Survey, counted, quote};
-use crate::admin::observe::Reading;
-use crate::admin::reshard::{Checked, Claim, Move};
+use crate::admin::manager::{Move, Survey, counted, quote};
+use crate::admin::observe::{Checked, Reading};
+use crate::admin::reshard::Claim;
 
 /// Returns a warning if clients read at a replica of a source. With each method, such a replica deletes
 /// a moved key before it redirects its readers.

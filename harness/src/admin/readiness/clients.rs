@@ -8,9 +8,9 @@ use super::answer::{Lack, Weight};
 use super::context::Check;
 use super::nodes::Node;
 use super::users::{Missing, User};
-use crate::admin::manager::info::{Told, refusal};
+use crate::admin::client::info::{Told, refusal};
+use crate::admin::client::short;
 use crate::admin::observe::{Commands, Reading, described};
-use crate::admin::reshard::short;
 use crate::admin::resp::Value;
 
 /// Commands whose use does not show that a client needs them. Libraries try those of CLIENT and ignore an

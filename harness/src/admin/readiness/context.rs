@@ -48,5 +48,5 @@ impl<'a> Check<'a> {
 
 /// Returns the name of a key for a message.
 pub(crate) fn key_name(key: &[u8]) -> String {
-    format!("\"{}\"", crate::admin::reshard::short(&key[..key.len().min(1000)].escape_ascii().to_string()))
+    format!("\"{}\"", crate::admin::client::short(&key[..key.len().min(1000)].escape_ascii().to_string()))
 }

@@ -10,7 +10,7 @@ use slotproof_node::rdb::{self, BadPayload};
 use super::answer::{Lack, Weight};
 use super::context::{Check, Transfer, key_name};
 use super::nodes::Node;
-use crate::admin::reshard::short;
+use crate::admin::client::short;
 use crate::admin::resp::Value;
 
 /// The last RDB version that Redis and Valkey have in common, and the first one of Valkey alone.

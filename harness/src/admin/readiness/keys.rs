@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 
 use slotproof_model::key_slot;
 
-use crate::admin::reshard::{Peer, Size};
+use crate::admin::client::Peer;
+use crate::admin::observe::Size;
 use crate::admin::resp::Value;
 
 /// The limits for measuring the keys of one change.
@@ -144,7 +145,7 @@ impl Keys {
             });
             let (now, later) = rest.split_at(fit.count().max(1));
             let slots: Vec<u16> = now.iter().map(|(slot, _)| *slot).collect();
-            let names: Vec<Vec<u8>> = source.list_keys(&slots, most)?.into_iter().flatten().collect();
+            let names: Vec<Vec<u8>> = source.some_keys_of(&slots, most)?.into_iter().flatten().collect();
             self.measure(source, is_slotproof, names)?;
             rest = later;
         }

@@ -11,8 +11,9 @@ use super::context::{Check, Transfer};
 use super::keys::{ALL, Budget, Effort, FIRST, Keys, THOROUGH};
 use super::nodes::{Node, Nodes};
 use super::room::Filling;
-use crate::admin::manager::{Survey, counted, followers, jobs, ranges_text, set_of};
-use crate::admin::reshard::{Checked, LargeKeys, Move, short};
+use crate::admin::client::short;
+use crate::admin::manager::{Move, Survey, counted, followers, jobs, ranges_text, set_of};
+use crate::admin::observe::{Checked, LargeKeys};
 
 /// The greatest numbers of slots and keys that one check clears for a move key by key. They cover a
 /// group of the operator, even if clients add some keys.

@@ -10,10 +10,9 @@ use slotproof_model::recipe::membership::Step;
 
 use super::answer::refuse_because;
 use super::nodes::Nodes;
-use crate::admin::manager::Survey;
 use crate::admin::manager::replacement::{Replacement, Stage};
+use crate::admin::manager::{Move, Survey};
 use crate::admin::observe::probes;
-use crate::admin::reshard::Move;
 
 /// The commands in which a job of Valkey sends values.
 const VALUES: [&str; 8] = ["select", "set", "rpush", "sadd", "zadd", "hmset", "xadd", "pexpireat"];

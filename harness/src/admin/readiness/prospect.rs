@@ -9,7 +9,8 @@ use slotproof_model::recipe::membership::{Manner, Step};
 use super::answer::{Lack, Readiness, Weight, refuse_because};
 use super::context::Check;
 use super::nodes::{Node, Nodes};
-use crate::admin::manager::{Console, Survey, enter};
+use crate::admin::client::Peer;
+use crate::admin::manager::{Console, Survey};
 use crate::admin::observe::login_obstacle;
 
 /// Checks the state after these steps. A node that joins must be a member of the survey.
@@ -136,7 +137,7 @@ impl Check<'_> {
     }
 
     fn login_obstacle(&mut self, replica: &Node, master: &Node) -> io::Result<Option<String>> {
-        let mut master = enter(&master.address, &self.survey.access)?;
+        let mut master = Peer::at(&master.address, &self.survey.access)?;
         login_obstacle(self.survey.peer(&replica.id)?, &mut master)
     }
 

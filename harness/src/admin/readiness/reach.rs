@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::answer::Lack;
 use super::context::{Check, Transfer};
-use crate::admin::reshard::Reached;
+use crate::admin::observe::route::Reached;
 
 /// The bounds of the timeout of one attempt. Between them it is a tenth of the node timeout.
 const SHORTEST: Duration = Duration::from_millis(50);

@@ -11,9 +11,9 @@ use super::answer::{Lack, Reason, Weight};
 use super::context::{Check, Transfer, bytes};
 use super::keys::{AGAIN, ALL, BRIEF, Budget, Effort, Keys};
 use super::nodes::Node;
-use crate::admin::manager::{Survey, counted};
+use crate::admin::client::{Peer, short};
+use crate::admin::manager::{Move, Survey, counted};
 use crate::admin::observe::{Memory, Reading};
-use crate::admin::reshard::{Move, Peer, short};
 
 /// The tables of the target grow too. So this part is added: a tenth.
 const MARGIN: u64 = 10;

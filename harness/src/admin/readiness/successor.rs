@@ -13,11 +13,11 @@ use super::context::{Check, Transfer};
 use super::formats::CORE_TYPES;
 use super::keys::{Budget, Keys, THOROUGH};
 use super::nodes::{Node, Nodes};
+use crate::admin::client::{Peer, short};
 use crate::admin::manager::Survey;
 use crate::admin::manager::replacement::{Replacement, Stage};
 use crate::admin::manager::replicas::refused_login;
 use crate::admin::observe::Link;
-use crate::admin::reshard::{Peer, short};
 
 /// After this time the search for keys of unknown types ends.
 const SEARCH_LIMIT: Duration = Duration::from_secs(10);

@@ -6,10 +6,10 @@ use std::time::Duration;
 use super::answer::Lack;
 use super::context::{Check, bytes};
 use super::nodes::Node;
+use crate::admin::client::info::{directive, refusal};
+use crate::admin::client::{Access, Peer};
 use crate::admin::manager::counted;
-use crate::admin::manager::info::{directive, refusal};
 use crate::admin::observe::Memory;
-use crate::admin::reshard::{Access, Peer};
 use crate::admin::resp::Value;
 
 /// The fields of INFO without which a refusal could go unnoticed.

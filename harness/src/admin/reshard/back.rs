@@ -13,7 +13,9 @@ use super::gather::settle;
 use super::guard::NO_JOURNAL;
 use super::keys::MAX_SAME;
 use super::waits::{or_stopped, tell};
-use super::{Gathered, Keep, Move, MoveStep, Observer, Operator, short};
+use super::{Gathered, Keep, MoveStep, Observer, Operator};
+use crate::admin::client::short;
+use crate::admin::manager::Move;
 use crate::admin::observe::Reading;
 use crate::admin::resp::Value;
 

@@ -10,19 +10,17 @@ use std::time::{Duration, Instant};
 
 use slotproof_model::{Flags, NodeId};
 
-use super::peer::short;
 use super::waits::pause;
-use super::{Move, Observer, Operator, Peer};
-use crate::admin::resp::Value;
+use super::{Observer, Operator};
+use crate::admin::client::{Peer, short};
+use crate::admin::manager::Move;
+use crate::admin::observe::Reading;
+use crate::admin::observe::route::TARGET_REPLIED;
 
-/// The node timeout that limits a wait if the node does not report its own.
-const USUAL_NODE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The time for which a step is repeated, in addition to three node timeouts.
 const RETRY_MARGIN: Duration = Duration::from_secs(2);
 /// The pause between two attempts. The source serves no client during a MIGRATE.
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(200);
-/// The words with which MIGRATE quotes an error of its target.
-pub(super) const TARGET_REPLIED: &str = "ERR Target instance replied with error: ";
 
 /// The error of a step that no replica has confirmed in time.
 #[derive(Debug)]
@@ -73,42 +71,7 @@ impl Retries {
     }
 }
 
-/// What INFO replication of a master says.
-struct Replication {
-    /// The position of the master in its stream.
-    offset: Option<u64>,
-    /// The position of each replica that follows the stream.
-    online: Vec<Option<u64>>,
-}
-
-impl Replication {
-    /// Returns `None` if the reply does not say which replicas the master has.
-    fn parse(reply: &Value) -> Option<Self> {
-        let text = reply.text()?;
-        let fields = || text.lines().filter_map(|line| line.trim_end().split_once(':'));
-        let field = |name: &str| fields().find(|(n, _)| *n == name).map(|(_, value)| value);
-        field("connected_slaves")?;
-        let is_replica = |name: &str| name.strip_prefix("slave").is_some_and(|n| n.parse::<u32>().is_ok());
-        let online = fields()
-            .filter(|(name, value)| is_replica(name) && value.split(',').any(|part| part == "state=online"))
-            .map(|(_, value)| value.split(',').find_map(|part| part.strip_prefix("offset=")?.parse().ok()));
-        let offset = field("master_repl_offset").and_then(|n| n.parse().ok());
-        Some(Self { offset, online: online.collect() })
-    }
-}
-
 impl Peer {
-    /// Returns the node timeout, or the default if the node does not report it. The default is only
-    /// good for a wait that ends in an error.
-    pub(super) fn node_timeout_or_usual(&mut self) -> Duration {
-        let ms = self.directive("cluster-node-timeout").ok().flatten().and_then(|ms| ms.parse().ok());
-        ms.map_or(USUAL_NODE_TIMEOUT, Duration::from_millis)
-    }
-
-    fn replication(&mut self) -> io::Result<Option<Replication>> {
-        Ok(Replication::parse(&self.call(&["INFO", "replication"])?))
-    }
-
     /// Whether this master knows a replica of its own that is not marked as failed.
     fn has_live_replica(&mut self, id: &NodeId) -> io::Result<bool> {
         let nodes = self.view()?.saved.nodes;
@@ -133,8 +96,8 @@ impl Operator {
         loop {
             let has_failed_before = self.with_failed_replicas.contains(id);
             let master = self.master(id)?;
-            let has_none = match master.replication()? {
-                Some(replication) if replication.online.is_empty() => true,
+            let has_none = match Reading::take_sections(master, &["replication"])?.online_offsets() {
+                Some(online) if online.is_empty() => true,
                 Some(_) if !has_failed_before => false,
                 _ => !master.has_live_replica(id)?,
             };
@@ -185,8 +148,9 @@ impl Operator {
         let mut retries = Retries::default();
         let mut needed = None;
         loop {
-            let is_done = master.replication()?.is_some_and(|Replication { offset, online }| {
-                needed = needed.or(offset);
+            let reading = Reading::take_sections(master, &["replication"])?;
+            let is_done = reading.online_offsets().is_some_and(|online| {
+                needed = needed.or(reading.offset());
                 online.is_empty() || needed.is_some() && online.iter().any(|offset| *offset >= needed)
             });
             if is_done || !master.has_live_replica(id)? {
@@ -213,15 +177,5 @@ mod tests {
         ] {
             assert_eq!(lacks_replica(reply), expected, "{reply}");
         }
-    }
-
-    #[test]
-    fn a_refused_info_does_not_mean_that_there_is_no_replica() {
-        assert!(Replication::parse(&Value::Error("NOPERM no".into())).is_none());
-        assert!(Replication::parse(&Value::Bulk(b"role:master\r\n".to_vec())).is_none());
-        let text = "connected_slaves:2\r\nslave0:state=wait_bgsave,offset=0\r\n\
-                    slave1:state=online,offset=7\r\nmaster_repl_offset:9\r\n";
-        let found = Replication::parse(&Value::Bulk(text.into())).expect("it names the replicas");
-        assert_eq!((found.offset, found.online), (Some(9), vec![Some(7)]));
     }
 }

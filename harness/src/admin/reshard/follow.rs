@@ -7,10 +7,11 @@ use slotproof_model::{NodeId, SLOTS, Slot, SlotSet};
 
 use super::ahead::EPOCHS;
 use super::confirm::{RETRY_PAUSE, Retries, lacks_replica};
-use super::peer::error_reply;
 use super::setslot::{outcome, words};
 use super::waits::{pause, stopped_if, tell_all};
-use super::{Move, MoveStep, Observer, Operator};
+use super::{MoveStep, Observer, Operator};
+use crate::admin::client::error_reply;
+use crate::admin::manager::Move;
 use crate::admin::resp::Value;
 
 impl Operator {

@@ -13,7 +13,9 @@ use slotproof_model::recipe::Settlement;
 use super::follow::unknown;
 use super::keys::{Found, MAX_SAME, Migrated};
 use super::waits::or_stopped;
-use super::{Keep, Move, MoveStep, Observer, Operator, short};
+use super::{Keep, MoveStep, Observer, Operator};
+use crate::admin::client::short;
+use crate::admin::manager::Move;
 use crate::admin::resp::Value;
 
 /// The greatest number of keys with two different values in a slot. If there are more, the operator

@@ -13,7 +13,8 @@ use slotproof_model::NodeId;
 use super::confirm::is_unconfirmed;
 use super::keys::Migrated;
 use super::waits::{is_stop, or_stopped, stopped_if, tell};
-use super::{Move, MoveStep, Moved, Observer, Operator};
+use super::{MoveStep, Moved, Observer, Operator};
+use crate::admin::manager::Move;
 
 /// The greatest number of slots in a group.
 const MAX_SLOTS: usize = 64;

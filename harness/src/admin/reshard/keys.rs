@@ -9,12 +9,14 @@ use slotproof_model::recipe::Settlement;
 use slotproof_model::recipe::broken::BrokenBatch;
 
 use super::ahead::EPOCHS;
-use super::compare::{Compared, compare};
-use super::confirm::{RETRY_PAUSE, Retries, TARGET_REPLIED, lacks_replica};
+use super::confirm::{RETRY_PAUSE, Retries, lacks_replica};
 use super::guard::NO_JOURNAL;
-use super::peer::{Peer, error_reply, short};
 use super::waits::pause;
-use super::{Move, MoveStep, Observer, Operator, Route};
+use super::{MoveStep, Observer, Operator};
+use crate::admin::client::{Peer, error_reply, short};
+use crate::admin::manager::Move;
+use crate::admin::observe::compare::{Compared, compare};
+use crate::admin::observe::route::{Route, TARGET_REPLIED};
 use crate::admin::resp::Value;
 
 /// How often a MIGRATE is repeated after IOERR, or after the target had copies of keys.

@@ -10,8 +10,9 @@ use std::time::{Duration, Instant};
 use slotproof_model::NodeId;
 
 use super::waits::pause;
-use super::{Move, Observer, Operator, Size};
-use crate::admin::observe::Reading;
+use super::{Observer, Operator};
+use crate::admin::manager::Move;
+use crate::admin::observe::{Reading, Size};
 
 /// The number of keys with which each pair of masters begins, and the greatest number.
 pub(super) const FIRST_BATCH: usize = 10;

@@ -8,7 +8,8 @@ use slotproof_model::recipe::{Command, Step};
 
 use super::follow::unknown;
 use super::waits::{or_stopped, stopped_if, tell};
-use super::{Gathered, Keep, Move, MoveStep, Observer, Operator};
+use super::{Gathered, Keep, MoveStep, Observer, Operator};
+use crate::admin::manager::Move;
 
 /// How keys get to the owner of their slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,12 +7,13 @@ use std::time::{Duration, Instant};
 use slotproof_model::recipe::{SlotMove, Step};
 use slotproof_model::{Flags, NodeId, SavedNode, Slot};
 
-use super::confirm::TARGET_REPLIED;
 use super::follow::{slots_of, unknown};
-use super::peer::error_reply;
 use super::waits::{is_stop, pause, tell};
-use super::{Move, MoveStep, Observer, Operator, Peer};
+use super::{MoveStep, Observer, Operator};
+use crate::admin::client::{Peer, error_reply};
+use crate::admin::manager::Move;
 use crate::admin::observe::Reading;
+use crate::admin::observe::route::TARGET_REPLIED;
 use crate::admin::resp::Value;
 
 /// How long the other master of a move may take to learn of a new master, and the pause between two

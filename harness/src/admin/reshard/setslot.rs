@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use slotproof_model::recipe::{Command, Refusal};
 use slotproof_model::{BEING_REPLACED, NodeId, SlotSet};
 
-use super::Peer;
 use super::confirm::lacks_replica;
+use crate::admin::client::Peer;
 use crate::admin::resp::Value;
 
 /// How long a node may refuse to change its slots because a replica is about to replace it, and the

@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 
 use slotproof_model::recipe::Epochs;
 
-use super::{Move, MoveStep, Observer, Operator};
+use super::{MoveStep, Observer, Operator};
+use crate::admin::manager::Move;
 
 /// How long the target of a move may take to learn the epoch of the source, and the pause between
 /// two checks.

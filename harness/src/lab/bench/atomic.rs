@@ -16,8 +16,8 @@ use slotproof_model::recipe::Atomic;
 
 use super::job::Job;
 use super::{Contestant, median};
-use crate::admin::manager::info::Info;
-use crate::admin::reshard::{Access, Peer};
+use crate::admin::client::info::Info;
+use crate::admin::client::{Access, Peer};
 use crate::admin::resp::Value;
 use crate::lab::cluster::{Node, Program};
 use probe::Probe;

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use slotproof_model::NodeId;
 use slotproof_model::recipe::Atomic;
 
+use crate::admin::client::{Access, Peer};
 use crate::admin::manager::jobs::Phase;
-use crate::admin::reshard::{Access, Peer};
 use crate::lab::cluster::Node;
 
 /// The time limit for one reply.

@@ -1,10 +1,10 @@
 //! Measures SET and GET at one node, and the memory that a key takes.
 
 use std::io;
-use std::time::Duration;
 
 use super::{Clock, Figure, Plan, Unit};
-use crate::admin::resp::{Connection, Tls, Value};
+use crate::admin::client::{Access, Tls};
+use crate::admin::resp::{Connection, Value};
 use crate::lab::cluster::Node;
 use crate::lab::random::Random;
 
@@ -28,7 +28,8 @@ pub(super) fn measure(
     plan: &Plan,
     figures: &mut Vec<Figure>,
 ) -> io::Result<()> {
-    let connect = |_| Connection::open_with(address, Duration::from_secs(60), tls);
+    let access = Access { tls: tls.cloned(), ..Access::default() };
+    let connect = |_| access.connect(address);
     let mut connections = (0..CONNECTIONS).map(connect).collect::<io::Result<Vec<_>>>()?;
     let before = node.resident_bytes()?;
     let mut next = 0;

@@ -4,7 +4,7 @@ use std::io;
 use std::path::{Path, absolute};
 
 use super::{Contestant, Plan, Report, in_rounds, requests};
-use crate::admin::resp::{Tls, TlsOptions};
+use crate::admin::client::{Tls, TlsOptions};
 use crate::lab::cluster::Cluster;
 use crate::lab::ports::ReservedPort;
 

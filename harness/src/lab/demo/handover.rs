@@ -8,9 +8,9 @@ use slotproof_model::NodeId;
 use slotproof_model::recipe::Atomic;
 
 use super::{LOOK_PAUSE, Operator, VICTIM, replaced};
+use crate::admin::client::{Access, Peer};
 use crate::admin::manager::jobs::{Phase, Record};
 use crate::admin::planner::Strategy;
-use crate::admin::reshard::{Access, Peer};
 use crate::lab::cluster::{Cluster, Node, PATIENCE, Process};
 use crate::lab::takeover::kill_master_when;
 

@@ -12,7 +12,7 @@ use super::{Operation, Verdict, Violation, ViolationKind, What, check_key};
 
 /// The failovers that were observed during a history. Nodes are numbered as in [`Operation::node`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Failovers {
+pub struct Failovers {
     /// Masters that were replaced by a replica without their consent.
     pub replaced: BTreeSet<u16>,
     /// Replicas that became masters, each with a time at which it was still a replica.
@@ -172,7 +172,7 @@ fn is_linearizable(reign: &Reign, first: First, own: &[u32]) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::super::check_with;
+    use super::super::check;
     use super::*;
 
     use What::{Confirmed, Read, Write};
@@ -192,7 +192,7 @@ mod tests {
     /// Returns the verdict if node 1 has replaced node 0.
     fn judged(answers: &[(u16, What)]) -> Verdict {
         let failovers = Failovers { replaced: [0].into(), promotions: vec![(1, 0)] };
-        check_with(history(answers), &failovers)
+        check(history(answers), &failovers)
     }
 
     fn kinds(verdict: &Verdict) -> Vec<ViolationKind> {
@@ -205,7 +205,7 @@ mod tests {
         let verdict = judged(&answers);
         assert_eq!(verdict.violations, []);
         assert_eq!((verdict.confirmed, verdict.excused), (1, Excused { changes: 2, reads: 0 }));
-        assert_eq!(kinds(&check_with(history(&answers), &Failovers::default())), [ViolationKind::LostWrite]);
+        assert_eq!(kinds(&check(history(&answers), &Failovers::default())), [ViolationKind::LostWrite]);
     }
 
     #[test]
@@ -238,7 +238,7 @@ mod tests {
         // The new master has no such excuse.
         let answers = answers.map(|(node, what)| (1 - node, what));
         let failovers = Failovers { replaced: [3].into(), ..Failovers::default() };
-        assert_eq!(kinds(&check_with(history(&answers), &failovers)), [ViolationKind::LostWrite]);
+        assert_eq!(kinds(&check(history(&answers), &failovers)), [ViolationKind::LostWrite]);
     }
 
     #[test]
@@ -246,7 +246,7 @@ mod tests {
         let answers =
             [(0, Write(1)), (1, Write(2)), (1, Confirmed(2)), (0, Read(Some(2))), (1, Read(Some(1)))];
         let failovers = Failovers { replaced: [0, 1].into(), promotions: vec![(1, 6), (0, 28)] };
-        assert_eq!(check_with(history(&answers[..4]), &failovers).violations, []);
-        assert!(!check_with(history(&answers), &failovers).violations.is_empty());
+        assert_eq!(check(history(&answers[..4]), &failovers).violations, []);
+        assert!(!check(history(&answers), &failovers).violations.is_empty());
     }
 }

@@ -110,5 +110,5 @@ fn join(tool: &Path, entry: &str, view: &[Seen], mut owners: Vec<Seen>) -> io::R
 
 /// Returns the number of slots in a range such as `0-99`.
 fn width(range: &str) -> usize {
-    crate::admin::reshard::ranges(range).map_or(0, |slots| slots.len())
+    crate::admin::manager::ranges(range).map_or(0, |slots| slots.len())
 }

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::lab::history::{Failovers, Operation, Violation, What, check, check_with};
+use crate::lab::history::{Failovers, Operation, Violation, What, check};
 
 /// Returns the `moving` keys that a node still had when its last change deleted them. If the target of a MIGRATE
 /// dies before it answers, the source keeps such a key, and the target's replica can have it too.
@@ -23,7 +23,7 @@ pub(super) fn last_deleted_at(node: u16, operations: &[Operation], moving: &[u32
 pub(super) fn excuse(operations: &mut Vec<Operation>, moving: &[u32], failovers: &Failovers) -> usize {
     let moving: BTreeSet<u32> = moving.iter().copied().collect();
     let of = |keys: &BTreeSet<u32>| operations.iter().filter(|o| keys.contains(&o.key)).copied().collect();
-    let unexcused = check_with(of(&moving), failovers).violations.iter().map(|v| v.key).collect();
+    let unexcused = check(of(&moving), failovers).violations.iter().map(|v| v.key).collect();
     let history: Vec<Operation> = of(&unexcused);
     let deletions: BTreeSet<(u32, u32)> = history
         .iter()
@@ -37,8 +37,12 @@ pub(super) fn excuse(operations: &mut Vec<Operation>, moving: &[u32], failovers:
         };
         exists && deletions.contains(&(v.key, v.at_least))
     };
-    let revivals: Vec<Operation> =
-        check(history).violations.into_iter().filter(is_revival).map(|v| v.seen).collect();
+    let revivals: Vec<Operation> = check(history, &Failovers::default())
+        .violations
+        .into_iter()
+        .filter(is_revival)
+        .map(|v| v.seen)
+        .collect();
     let keys: BTreeSet<u32> = revivals.iter().map(|o| o.key).collect();
     operations.retain_mut(|operation| {
         let is_flagged = keys.contains(&operation.key) && revivals.contains(operation);
@@ -67,7 +71,7 @@ mod tests {
         };
         let mut history = (0..).zip(answers).map(operation).collect();
         let excused = excuse(&mut history, &[1], &Failovers::default());
-        (excused, check(history).violations.len())
+        (excused, check(history, &Failovers::default()).violations.len())
     }
 
     #[test]

@@ -4,10 +4,10 @@ use std::fmt;
 use std::io;
 use std::time::Duration;
 
+use slotproof::admin::client::Access;
 use slotproof::admin::manager::{Console, Progress};
 use slotproof::admin::operate::{FixOptions, fix};
 use slotproof::admin::planner::{MoveOptions, PlanFirst};
-use slotproof::admin::reshard::Access;
 use slotproof::lab::cluster::{Cluster, Node, Program};
 
 use super::{formed, get, set_asking};

@@ -3,7 +3,7 @@
 use std::io;
 
 use slotproof::admin::audit::audit;
-use slotproof::admin::reshard::Access;
+use slotproof::admin::client::Access;
 use slotproof::lab::cluster::{Program, wait_for};
 use slotproof::lab::ports::ReservedPort;
 

@@ -3,7 +3,7 @@
 use std::io;
 use std::net::TcpListener;
 
-use slotproof::admin::reshard::{Access, Peer};
+use slotproof::admin::client::{Access, Peer};
 
 use super::{has, slotproof_says};
 use crate::support::script::{Heard, bulk, scripted};

@@ -17,7 +17,7 @@ use slotproof_model::NodeId;
 use slotproof_model::recipe::Atomic;
 
 use super::record::{Phase, Record, VALKEY_STATES};
-use crate::admin::manager::info::refusal;
+use crate::admin::client::info::refusal;
 use crate::admin::manager::{Survey, failed};
 use crate::admin::observe::Reading;
 use crate::admin::resp::Value;

@@ -8,10 +8,10 @@ use slotproof_model::NodeId;
 use slotproof_model::recipe::Atomic;
 
 use super::{silent_replica, supposed_shard};
-use crate::admin::manager::info::refusal;
-use crate::admin::manager::{Survey, followers};
+use crate::admin::client::info::refusal;
+use crate::admin::client::short;
+use crate::admin::manager::{Move, Survey, followers};
 use crate::admin::observe::{Login, Reading};
-use crate::admin::reshard::{Move, short};
 use crate::admin::resp::Value;
 
 /// Returns why jobs for these moves would be refused, as a part of a sentence. Returns `None` if no

@@ -9,10 +9,10 @@ use slotproof_model::recipe::Atomic;
 use slotproof_model::{NodeId, SLOTS, SlotSet};
 
 use super::judge::WAIT_LIMIT;
-use crate::admin::manager::info::{Told, refusal};
+use crate::admin::client::info::{Told, refusal};
+use crate::admin::client::{Peer, short};
 use crate::admin::manager::set_of;
 use crate::admin::observe::Reading;
-use crate::admin::reshard::{Peer, short};
 use crate::admin::resp::Value;
 
 /// The greatest number of finished jobs of a node that are read. Valkey keeps as many by default.

@@ -8,8 +8,9 @@ use slotproof_model::{Address, Flags, NodeId, SLOTS, Slot, SlotSet};
 
 use super::MAX_NODES;
 use super::words::{Gap, Word};
+use crate::admin::client::{Access, Origin, Peer, short};
+use crate::admin::manager::ranges;
 use crate::admin::manager::survey::{Member, Seen, Survey, set_of};
-use crate::admin::reshard::{Access, Origin, Peer, ranges, short};
 use crate::admin::resp::split_address;
 
 /// The greatest number of words of one list of slots. It has more than one only if it is wrapped.

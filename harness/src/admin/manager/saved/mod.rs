@@ -18,8 +18,8 @@ use self::checked::Checked;
 pub(crate) use self::checked::unnamed_node;
 use super::survey::{Member, Pool, Seen, Survey, set_of};
 use super::{counted, failed};
-use crate::admin::reshard::limits::MAX_TEXT;
-use crate::admin::reshard::{Access, Origin, Peer};
+use crate::admin::client::limits::MAX_TEXT;
+use crate::admin::client::{Access, Origin, Peer};
 use crate::input::{all_files_below, read_pasted};
 
 /// The greatest number of nodes. Each gets a view, so the memory grows with the square of this number.

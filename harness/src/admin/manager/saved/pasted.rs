@@ -7,7 +7,7 @@ use slotproof_model::{Flags, SLOTS, Saved, nodes_conf};
 
 use super::slots::{self, Reading};
 use super::words::{Gap, Word, is_id};
-use crate::admin::reshard::short;
+use crate::admin::client::short;
 
 /// The greatest number of lines over which one field is wrapped.
 const MAX_PIECES: usize = 12;

@@ -13,9 +13,9 @@ use slotproof_model::{SlotSet, key_slot};
 use super::ReplaceOptions;
 use super::digest::digests;
 use super::follow::catch_up;
+use crate::admin::client::Peer;
 use crate::admin::manager::{Console, counted, failed};
 use crate::admin::readiness::key_name;
-use crate::admin::reshard::Peer;
 
 /// How often a key is tried again before writes are paused for it.
 const RETRIES: usize = 4;

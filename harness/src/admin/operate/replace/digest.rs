@@ -11,8 +11,8 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
 use std::ops::Range;
 
-use crate::admin::reshard::Peer;
-use crate::admin::reshard::scan::{page, strings};
+use crate::admin::client::Peer;
+use crate::admin::observe::scan::{page, strings};
 use crate::admin::resp::Value;
 
 /// The number of elements, and the number of bytes of a string, that one request reads.

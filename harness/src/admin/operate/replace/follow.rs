@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 
 use slotproof_model::recipe::membership::Consent;
 
+use crate::admin::client::Peer;
 use crate::admin::manager::{Console, Work, failed};
 use crate::admin::observe::{Link, Reading};
-use crate::admin::reshard::Peer;
 
 /// How long a replica may be without a link and without a transfer. A replica tries once a second, so
 /// this time means that it is refused.

@@ -17,6 +17,7 @@ use slotproof_model::recipe::sighting::last_copy;
 
 use super::gate::Gate;
 use super::{Run, add_node, change, del_node, destroy, failover, views};
+use crate::admin::client::{Access, Peer};
 use crate::admin::manager::replacement::{Replacement, Stage};
 use crate::admin::manager::shell::quote;
 use crate::admin::manager::{
@@ -24,7 +25,6 @@ use crate::admin::manager::{
 };
 use crate::admin::planner::{self, MoveOptions};
 use crate::admin::readiness::Needs;
-use crate::admin::reshard::{Access, Peer};
 use compare::{Compared, Pair};
 
 /// The greatest number of steps. A replacement needs four, unless the roles of nodes change meanwhile.

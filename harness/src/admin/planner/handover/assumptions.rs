@@ -7,13 +7,13 @@ use slotproof_model::NodeId;
 use slotproof_model::migration::MAX_VOTERS;
 
 use super::job::{Job, named};
+use crate::admin::client::short;
 use crate::admin::manager::Survey;
 use crate::admin::planner::notes::Notes;
 use crate::admin::planner::snapshot::{Facts, Node};
 use crate::admin::planner::theorem::{Assumption, Theorem};
 use crate::admin::planner::tried::Tried;
 use crate::admin::readiness::{Lack, Readiness};
-use crate::admin::reshard::short;
 
 /// The `handover_version` of INFO that the theorem is about.
 const VERSION: &str = "2";

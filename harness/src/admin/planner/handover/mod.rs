@@ -15,9 +15,8 @@ use super::Faults;
 use super::cluster::Cluster;
 use super::notes::Notes;
 use super::snapshot::{Facts, Node};
-use crate::admin::manager::{Survey, jobs};
+use crate::admin::manager::{Move, Survey, jobs};
 use crate::admin::readiness::Readiness;
-use crate::admin::reshard::Move;
 use job::Job;
 
 /// Whether these masters agree on the hand-over when one gives the other slots by atomic migration.

@@ -7,10 +7,10 @@ use slotproof_model::NodeId;
 use slotproof_model::recipe::Step;
 
 use super::super::snapshot::Snapshot;
+use crate::admin::client::{Access, Tls};
 use crate::admin::manager::Survey;
 use crate::admin::manager::shell::{quote, quote_twice};
-use crate::admin::reshard::{Access, Route};
-use crate::admin::resp::Tls;
+use crate::admin::observe::route::Route;
 
 /// The host and the port that MIGRATE names, for each source and target.
 pub(super) type Routes = BTreeMap<(NodeId, NodeId), Route>;

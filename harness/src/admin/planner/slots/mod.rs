@@ -20,8 +20,7 @@ use super::snapshot::{Node, Snapshot};
 use super::trial::Trial;
 use super::words::shown;
 use super::{Faults, Part, Tool, Way};
-use crate::admin::manager::{quote, set_of};
-use crate::admin::reshard::Move;
+use crate::admin::manager::{Move, quote, set_of};
 pub(super) use pair::{Pair, pairs};
 pub(super) use reads::check_reads;
 

@@ -6,12 +6,11 @@ use std::rc::Rc;
 use slotproof_model::{NodeId, Slot, SlotSet};
 
 use super::script::Commands;
-use crate::admin::manager::set_of;
+use crate::admin::manager::{Move, set_of};
 use crate::admin::planner::cast::{Cast, LEFT_OUT};
 use crate::admin::planner::cluster::Cluster;
 use crate::admin::planner::draft::{Draft, Key};
 use crate::admin::planner::part::Way;
-use crate::admin::reshard::Move;
 
 /// Slots that move from one master to another.
 #[derive(Clone, Debug)]

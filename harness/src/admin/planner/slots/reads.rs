@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 use slotproof_model::NodeId;
 
 use super::pair::{Pair, pairs};
+use crate::admin::manager::Move;
 use crate::admin::planner::cluster::Cluster;
 use crate::admin::planner::draft::Draft;
 use crate::admin::planner::part::Way;
 use crate::admin::planner::reads::{AT_MASTERS, AT_REPLICAS, ReadCheck, Reads};
 use crate::admin::planner::trial::Trial;
-use crate::admin::reshard::Move;
 
 /// Judges the reads during these moves within this time. Returns `None` if no slot moves.
 pub(in crate::admin::planner) fn check_reads(

@@ -9,7 +9,7 @@ use slotproof_model::NodeId;
 
 use super::*;
 use crate::admin::manager::replacement::Stage;
-use crate::admin::manager::set_of;
+use crate::admin::manager::{Move, set_of};
 use crate::admin::planner::cluster::Cluster;
 use crate::admin::planner::crashes::End;
 use crate::admin::planner::laboratory::Laboratory;
@@ -17,7 +17,6 @@ use crate::admin::planner::settings::Settings;
 use crate::admin::planner::tests::{ONE_CRASH, UNLIMITED, cluster};
 use crate::admin::planner::trial::Round;
 use crate::admin::planner::{Faults, Part, Server, Way, replace, slots};
-use crate::admin::reshard::Move;
 
 const VALKEY: &str = "valkey-9.1.0";
 const REDIS: &str = "redis-8.8.0";

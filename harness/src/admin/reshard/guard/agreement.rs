@@ -12,10 +12,11 @@ use slotproof_model::recipe::Dissent;
 use slotproof_model::{Flags, NodeId, Saved, SavedNode};
 
 use super::{REPLY_TIMEOUT, connect};
+use crate::admin::client::{CLOSED, Peer, error_reply};
+use crate::admin::manager::Move;
 use crate::admin::observe::Reading;
-use crate::admin::reshard::peer::{CLOSED, error_reply};
 use crate::admin::reshard::waits::pause;
-use crate::admin::reshard::{Move, Observer, Operator, Peer};
+use crate::admin::reshard::{Observer, Operator};
 use crate::admin::resp::Value;
 
 pub(crate) const CHANNEL: &str = "slotproof:barrier";

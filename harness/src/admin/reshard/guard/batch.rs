@@ -15,10 +15,11 @@ use std::time::{Duration, Instant};
 use super::NO_JOURNAL;
 use super::journal::{Entry, Journal, directory, now_ms, try_directory};
 use super::replicas::Position;
+use crate::admin::client::{CLOSED, Peer};
+use crate::admin::manager::Move;
 use crate::admin::observe::probes;
-use crate::admin::reshard::peer::CLOSED;
-use crate::admin::reshard::route::{migrate_time, migrate_words};
-use crate::admin::reshard::{Move, Observer, Operator, Peer, Route};
+use crate::admin::observe::route::{Route, migrate_time, migrate_words};
+use crate::admin::reshard::{Observer, Operator};
 use crate::admin::resp::Value;
 
 /// The reply of PTTL for a key that does not exist.

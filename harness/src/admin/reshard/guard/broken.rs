@@ -7,8 +7,10 @@ use std::io;
 use slotproof_model::recipe::broken::{BrokenBatch, Source};
 
 use super::Guard;
+use crate::admin::client::{Peer, short};
+use crate::admin::manager::Move;
 use crate::admin::observe::count_writes;
-use crate::admin::reshard::{Move, Operator, Peer, short};
+use crate::admin::reshard::Operator;
 use crate::admin::resp::Value;
 
 /// The greatest number of keys that a message names.

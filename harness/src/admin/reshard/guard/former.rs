@@ -9,9 +9,10 @@ use slotproof_model::recipe::{SlotMove, Wait};
 use slotproof_model::{NodeId, Saved, SavedNode, Slot};
 
 use super::{Claim, Guard};
+use crate::admin::manager::Move;
 use crate::admin::reshard::confirm::RETRY_PAUSE;
 use crate::admin::reshard::waits::pause;
-use crate::admin::reshard::{Move, Observer, Operator};
+use crate::admin::reshard::{Observer, Operator};
 
 /// The wait for a former target, in node timeouts.
 const TIMEOUTS: u32 = 3;

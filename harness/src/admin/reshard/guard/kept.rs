@@ -12,7 +12,9 @@ use slotproof_model::recipe::restart::KeptKey;
 use super::journal::{Journal, KEPT, files, now_ms, saved};
 use super::recovery::restore;
 use super::tracking::ask_when_up;
-use crate::admin::reshard::{Move, Observer, Operator, Peer};
+use crate::admin::client::Peer;
+use crate::admin::manager::Move;
+use crate::admin::reshard::{Observer, Operator};
 use crate::admin::resp::Value;
 
 /// A batch of keys in a file.

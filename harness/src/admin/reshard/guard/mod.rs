@@ -26,9 +26,11 @@ use slotproof_model::recipe::broken::BrokenBatch;
 use slotproof_model::{NodeId, Rules, SavedNode, Slot};
 
 use super::confirm::is_unconfirmed;
-use super::info::Info;
 use super::waits::is_stop;
-use super::{Access, MAX_REPLACED, Move, Observer, Operator, Peer};
+use super::{MAX_REPLACED, Observer, Operator};
+use crate::admin::client::info::Info;
+use crate::admin::client::{Access, Peer};
+use crate::admin::manager::Move;
 use crate::admin::observe::Reading;
 use crate::admin::resp::Value;
 pub(crate) use claim::Claim;
@@ -162,11 +164,11 @@ impl Operator {
         for id in [it.from, it.to] {
             if !self.guard.unmodified.contains_key(&id) {
                 let master = self.master(&id)?;
-                let reply = master.call(&["INFO"])?;
+                let reply = master.call(&Info::request(&[]))?;
                 // A refusal that passes must not switch the guards off for the whole run.
                 if matches!(&reply, Value::Error(e) if e.starts_with("BUSY ") || e.starts_with("ERR max number"))
                 {
-                    return Err(master.unexpected(&["INFO"], &reply));
+                    return Err(master.unexpected(&Info::request(&[]), &reply));
                 }
                 let info = Info::of(&reply).map_err(|why| format!("INFO: {why}"));
                 let address = master.address();

@@ -11,9 +11,10 @@ use slotproof_model::{NodeId, SavedNode};
 
 use super::journal::{Journal, saved};
 use super::replicas::{Position, live};
+use crate::admin::manager::Move;
 use crate::admin::reshard::confirm::is_unconfirmed;
 use crate::admin::reshard::waits::is_stop;
-use crate::admin::reshard::{Move, Observer, Operator};
+use crate::admin::reshard::{Observer, Operator};
 
 const HURRIED_BATCH: usize = 200;
 /// An older note is ignored, because other programs may have moved the slot since.

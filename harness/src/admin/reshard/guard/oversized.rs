@@ -9,8 +9,10 @@ use slotproof_model::key_slot;
 use super::NO_JOURNAL;
 use super::batch::entry;
 use super::journal::Entry;
-use crate::admin::reshard::peer::{CLOSED, short};
-use crate::admin::reshard::{Move, Operator, Peer, Size};
+use crate::admin::client::{CLOSED, Peer, short};
+use crate::admin::manager::Move;
+use crate::admin::observe::Size;
+use crate::admin::reshard::Operator;
 use crate::admin::resp::{MAX_BULK, Value};
 
 /// The limit at a source that has none of its own, in bytes.

@@ -8,9 +8,11 @@ use slotproof_model::{NodeId, Slot};
 
 use super::journal::{Entry, Journal, directory, now_ms, saved};
 use super::replicas::{LATE, Position};
+use crate::admin::client::Peer;
+use crate::admin::manager::Move;
 use crate::admin::reshard::confirm::{RETRY_PAUSE, Retries, is_unconfirmed, lacks_replica};
 use crate::admin::reshard::waits::pause;
-use crate::admin::reshard::{Move, Observer, Operator, Peer};
+use crate::admin::reshard::{Observer, Operator};
 use crate::admin::resp::Value;
 
 impl Journal {

@@ -7,10 +7,12 @@ use std::time::{Duration, Instant};
 use slotproof_model::recipe::is_replicated;
 use slotproof_model::{Flags, NodeId, Saved, SavedNode, Slot};
 
+use crate::admin::client::Peer;
+use crate::admin::manager::Move;
 use crate::admin::observe::Reading;
 use crate::admin::reshard::confirm::Retries;
 use crate::admin::reshard::waits::pause;
-use crate::admin::reshard::{Move, Observer, Operator, Peer};
+use crate::admin::reshard::{Observer, Operator};
 
 /// A replica is late after this time. It is also the longest pause between two requests.
 pub(super) const LATE: Duration = Duration::from_millis(50);

@@ -8,9 +8,11 @@ use slotproof_model::NodeId;
 use slotproof_model::recipe::restart::may_go_on;
 
 use super::Guard;
+use crate::admin::client::Peer;
+use crate::admin::manager::Move;
 use crate::admin::observe::Reading;
+use crate::admin::reshard::Operator;
 use crate::admin::reshard::follow::slots_of;
-use crate::admin::reshard::{Move, Operator, Peer};
 
 /// The process of a master, and what depends on its memory.
 #[derive(Debug, Default)]

@@ -8,15 +8,16 @@ use std::time::{Duration, Instant};
 
 use slotproof_model::{NodeId, SavedNode};
 
-use crate::admin::observe::Reading;
+use crate::admin::client::info::Info;
+use crate::admin::manager::Move;
+use crate::admin::reshard::Operator;
 use crate::admin::reshard::ahead::EPOCHS;
-use crate::admin::reshard::{Move, Operator};
 
 /// How long replies serve the next slot. The observer can wait between two slots.
 const FRESH: Duration = Duration::from_millis(100);
 
 fn position() -> Vec<&'static str> {
-    Reading::request(&["replication"])
+    Info::request(&["replication"])
 }
 
 impl Operator {
@@ -33,7 +34,7 @@ impl Operator {
     /// Asks what the waits before a further slot of the same masters need.
     pub(super) fn ask_ahead_of_slot(&mut self, it: &Move) {
         for (master, views) in [(it.from, 0), (it.to, 1)] {
-            self.ask_ahead(&master, &[Reading::request(&["server"])]);
+            self.ask_ahead(&master, &[Info::request(&["server"])]);
             self.ask_ahead_of_wait(master, views);
         }
     }
@@ -78,7 +79,7 @@ impl Operator {
         let replicas = [self.guard.replicas.clone(), self.guard.source.replicas.clone()].concat();
         self.ask_replicas_ahead(&replicas);
         for master in self.guard.with_maxmemory(it) {
-            self.ask_ahead(&master, &[Reading::request(&["memory"])]);
+            self.ask_ahead(&master, &[Info::request(&["memory"])]);
         }
     }
 

@@ -10,10 +10,12 @@ use slotproof_model::{NodeId, SavedNode};
 
 use super::connect;
 use super::replicas::Position;
+use crate::admin::client::{Access, Peer};
+use crate::admin::manager::Move;
 use crate::admin::reshard::confirm::RETRY_PAUSE;
 use crate::admin::reshard::keys::DOWN_LIMIT;
 use crate::admin::reshard::waits::{is_stop, pause};
-use crate::admin::reshard::{Access, Move, Observer, Operator, Peer};
+use crate::admin::reshard::{Observer, Operator};
 use crate::admin::resp::Value;
 
 /// What is known about the keys that have left the source of the open slot. It is never saved, because only an

@@ -12,7 +12,7 @@ use std::ops::RangeInclusive;
 
 use slotproof_model::{Slot, key_slot};
 
-use crate::lab::history::{Failovers, Operation, Verdict, Violation, ViolationKind, What, check_with};
+use crate::lab::history::{Failovers, Operation, Verdict, Violation, ViolationKind, What, check};
 use crate::lab::load::key_name;
 
 /// The events of a round that can cost changes. Nodes are numbered as in [`Operation::node`].
@@ -86,7 +86,7 @@ impl Excuses {
             operations.push(operation);
         }
         let lost = lost_at_end(&operations);
-        let mut verdict = check_with(operations, &failovers);
+        let mut verdict = check(operations, &failovers);
         verdict.violations.extend(lost);
         verdict
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use slotproof_model::{SLOTS, Slot, key_slot};
 
-use crate::admin::reshard::ranges;
+use crate::admin::manager::ranges;
 use crate::admin::resp::Connection;
 use crate::lab::cluster::{Cluster, Seen};
 use crate::lab::random::Random;

@@ -7,7 +7,7 @@ use slotproof_model::SLOTS;
 use super::Options;
 use super::keys::MOVED_SLOTS;
 use super::strike::Fault;
-use crate::admin::reshard::ranges;
+use crate::admin::manager::ranges;
 use crate::admin::resp::{Connection, Value, info_field};
 use crate::lab::cluster::{Cluster, Node, PATIENCE, Program, parse_view};
 use crate::lab::torture::changes::confirm;

@@ -4,14 +4,14 @@
 use std::io;
 use std::time::Duration;
 
-use super::confirm::TARGET_REPLIED;
-use super::info::directive;
-use super::peer::short;
-use super::{Access, Peer};
+use crate::admin::client::{Access, Peer, short};
 use crate::admin::resp::Value;
 
 /// The port of the bus is by default this much above the port that the cluster uses.
 const BUS_OFFSET: u16 = 10_000;
+
+/// The words with which MIGRATE quotes an error of its target.
+pub(crate) const TARGET_REPLIED: &str = "ERR Target instance replied with error: ";
 
 /// The host and the port that MIGRATE names.
 pub(crate) type Route = (String, u16);
@@ -30,11 +30,6 @@ pub(crate) enum Reached {
 }
 
 impl Peer {
-    /// Returns the value of a directive, or `None` if it is unknown because the node does not report it.
-    pub(crate) fn directive(&mut self, name: &str) -> io::Result<Option<String>> {
-        Ok(directive(self, name)?.ok())
-    }
-
     /// Whether the node speaks TLS in MIGRATE. If it does not report `tls-cluster`, its ports show it.
     ///
     /// # Errors
@@ -101,7 +96,7 @@ impl Peer {
     }
 
     /// Sends MIGRATE for these keys, and returns the reply. `option` is COPY or REPLACE.
-    pub(super) fn migrate(
+    pub(crate) fn migrate(
         &mut self,
         route: &Route,
         login: &Access,
@@ -127,7 +122,7 @@ impl Peer {
 }
 
 /// Returns the request of [`Peer::migrate`], which writes to this database of the target.
-pub(super) fn migrate_words(
+pub(crate) fn migrate_words(
     ((host, port), database): (&Route, u32),
     login: &Access,
     timeout_ms: u64,
@@ -145,7 +140,7 @@ pub(super) fn migrate_words(
 
 /// Returns how long a MIGRATE can take. It applies its timeout to connecting, writing and reading. It does
 /// all of this twice if it has used an old connection.
-pub(super) fn migrate_time(timeout_ms: u64) -> Duration {
+pub(crate) fn migrate_time(timeout_ms: u64) -> Duration {
     Duration::from_millis(timeout_ms.saturating_mul(6))
 }
 

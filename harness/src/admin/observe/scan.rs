@@ -2,9 +2,9 @@
 
 use std::io;
 
-use super::peer::Peer;
-use crate::admin::observe::Reading;
-use crate::admin::resp::{Value, info_fields};
+use super::Reading;
+use crate::admin::client::Peer;
+use crate::admin::resp::Value;
 
 /// The number of keys that SCAN looks at in one call.
 const SCANNED: &str = "500";
@@ -12,11 +12,7 @@ const SCANNED: &str = "500";
 impl Peer {
     /// Returns the numbers of the databases that have keys, in ascending order.
     pub(crate) fn used_databases(&mut self) -> io::Result<Vec<u32>> {
-        let text = self.text(&["INFO", "keyspace"])?;
-        let mut numbers: Vec<u32> =
-            info_fields(&text).filter_map(|(name, _)| name.strip_prefix("db")?.parse().ok()).collect();
-        numbers.sort_unstable();
-        Ok(numbers)
+        Ok(self.required_info(&["keyspace"])?.used_databases())
     }
 
     /// Returns the first database other than 0 that is known to have keys.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use super::Peer;
+use crate::admin::client::Peer;
 use crate::admin::resp::Value;
 
 /// The number of requests that are sent before their replies are read. The node serves its other
@@ -46,6 +46,19 @@ impl LargeKeys {
     }
 }
 
+/// What the checks before a move have found out.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Checked {
+    /// Whether the targets held no keys of the slots that move.
+    pub(crate) targets_were_empty: bool,
+    pub(crate) large_keys: LargeKeys,
+    /// Whether only some keys were measured. The others are, before their slots open.
+    pub(crate) is_sample: bool,
+    /// The number of keys that move, and their estimated bytes if the sources have measured them.
+    pub(crate) keys: usize,
+    pub(crate) bytes: Option<u64>,
+}
+
 /// The words of a request before and after its key.
 type Request = (&'static [&'static str], &'static [&'static str]);
 
@@ -69,11 +82,6 @@ fn requests_of(kind: &str) -> Option<(Request, Option<Request>)> {
 }
 
 impl Peer {
-    /// Returns at most `most` keys of each of these slots, in the order of the slots.
-    pub(crate) fn list_keys(&mut self, slots: &[u16], most: usize) -> io::Result<Vec<Vec<Vec<u8>>>> {
-        self.some_keys_of(slots, most)
-    }
-
     /// Returns the size of each key at a server of Redis or Valkey.
     pub(crate) fn sizes_by_usage(&mut self, keys: &[Vec<u8>]) -> io::Result<Vec<Size>> {
         let mut sizes = self.estimate_sizes(keys)?;
@@ -85,7 +93,7 @@ impl Peer {
     }
 
     /// Like [`Self::sizes_by_usage`] in one round trip, from a sample of each larger collection.
-    pub(super) fn estimate_sizes(&mut self, keys: &[Vec<u8>]) -> io::Result<Vec<Size>> {
+    pub(crate) fn estimate_sizes(&mut self, keys: &[Vec<u8>]) -> io::Result<Vec<Size>> {
         Ok(self.ask_each(keys.iter().map(|key| (BRIEF_USAGE, &key[..])))?.iter().map(usage).collect())
     }
 

@@ -1,16 +1,14 @@
 //! TLS for the connections of the operator's tool.
 
 use std::io::{self, ErrorKind};
-use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
 use std::time::Duration;
 
 use slotproof_node::net::BlockingConnection;
 pub use slotproof_node::net::tls::ClientOptions as TlsOptions;
-use slotproof_node::net::tls::{Connector, is_alert};
+use slotproof_node::net::tls::Connector;
 
-/// Time limit for finding out whether a server speaks TLS.
-const PROBE_LIMIT: Duration = Duration::from_secs(2);
+use crate::admin::resp::{CONNECT_LIMIT, Connection, dial};
 
 /// The certificates with which connections are opened.
 #[derive(Clone, Debug)]
@@ -44,35 +42,16 @@ impl Tls {
         words
     }
 
-    pub(super) fn start(
-        &self,
-        socket: TcpStream,
-        host: &str,
-        limit: Duration,
-    ) -> io::Result<BlockingConnection> {
-        BlockingConnection::with_tls(socket, &self.connector, host, limit).map_err(|e| match e.kind() {
+    pub(super) fn connect(&self, address: &str, patience: Duration) -> io::Result<Connection> {
+        let (socket, host) = dial(address, patience)?;
+        match BlockingConnection::with_tls(socket, &self.connector, host, patience.min(CONNECT_LIMIT)) {
+            Ok(connection) => Connection::new(connection, patience),
             // A server without TLS waits for the end of a line.
-            ErrorKind::WouldBlock | ErrorKind::TimedOut => io::Error::new(
+            Err(e) if matches!(e.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => Err(io::Error::new(
                 ErrorKind::TimedOut,
                 "no answer to the TLS handshake in time: the server hangs, or this port has no TLS",
-            ),
-            _ => e,
-        })
-    }
-}
-
-/// Whether the server at this address answers a handshake of TLS. Nothing else is sent to it.
-pub(super) fn is_expected_at(address: SocketAddr) -> bool {
-    let mut options = TlsOptions::default();
-    options.insecure = true;
-    let (Ok(connector), Ok(socket)) =
-        (Connector::new(&options), TcpStream::connect_timeout(&address, PROBE_LIMIT))
-    else {
-        return false;
-    };
-    match BlockingConnection::with_tls(socket, &connector, &address.ip().to_string(), PROBE_LIMIT) {
-        Ok(_) => true,
-        // In TLS 1.2 a server asks for a client certificate within the handshake.
-        Err(e) => is_alert(&e),
+            )),
+            Err(e) => Err(e),
+        }
     }
 }

@@ -6,89 +6,22 @@
 //! never sent twice.** A request fails if the node has restarted since its last reply, or if a new
 //! connection would lack [state](super::session) on which the request relies.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::io::{self, Write};
+use std::io;
 use std::time::Duration;
 
-use slotproof_model::nodes_conf::{self, Loaded};
-use slotproof_model::{Slot, SlotSet, key_slot};
-
 use super::ahead::Ahead;
+use super::info::Info;
 use super::limits::of_reply;
-use super::lookout::SharedLookout;
 use super::session::{Session, is_repeatable};
-use crate::admin::resp::{Connection, IN_DOUBT, SILENCE, Tls, Value, info_field};
+use super::words::{beginning_of, shown};
+use super::{Access, short};
+use crate::admin::resp::{Connection, IN_DOUBT, SILENCE, Value, parse_address};
 
-/// The number of requests that are sent before their replies are read.
-const BATCH: usize = 512;
-/// A node with at most this number of keys is asked for all keys, instead of for the number of keys
-/// in each slot.
-const FEW_KEYS: usize = 10_000;
-/// The number of keys that SCAN looks at in one call.
-const SCANNED: &str = "1000";
 /// How long an open connection shows that its server runs. A machine that loses power closes none.
 const SIGN_OF_LIFE: Duration = Duration::from_secs(1);
 /// The kind of error for a connection that the other side has closed. The node may be healthy.
-pub(super) const CLOSED: io::ErrorKind = io::ErrorKind::ConnectionAborted;
-
-/// How to log in at nodes, and how long to wait for them.
-#[derive(Clone)]
-pub struct Access {
-    /// The user that the password belongs to. `None` stands for the default user.
-    pub user: Option<String>,
-    /// The password for all nodes. MIGRATE uses it to log in at its target, too.
-    pub password: Option<String>,
-    /// The time limit for connecting, and for one reply.
-    pub patience: Duration,
-    /// The certificates for all connections. `None` stands for connections without TLS.
-    pub tls: Option<Tls>,
-    /// What ends the wait for a node that has vanished. Each change sets it up by itself.
-    pub lookout: SharedLookout,
-}
-
-impl Default for Access {
-    fn default() -> Self {
-        Self {
-            user: None,
-            password: None,
-            patience: Duration::from_secs(60),
-            tls: None,
-            lookout: SharedLookout::default(),
-        }
-    }
-}
-
-impl fmt::Debug for Access {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let password = self.password.as_ref().map(|_| "...");
-        let mut shown = f.debug_struct("Access");
-        shown.field("user", &self.user).field("password", &password);
-        shown.field("patience", &self.patience).finish_non_exhaustive()
-    }
-}
-
-impl Access {
-    /// Returns this access without its user and its password.
-    pub(crate) fn anonymous(&self) -> Self {
-        Self { user: None, password: None, ..self.clone() }
-    }
-
-    /// Returns the AUTH command, if there is a password.
-    fn login(&self) -> Option<Vec<&str>> {
-        let password = self.password.as_deref()?;
-        Some(["AUTH"].into_iter().chain(self.user.as_deref()).chain([password]).collect())
-    }
-
-    /// Returns the arguments with which MIGRATE logs in at its target.
-    pub(super) fn for_migrate(&self) -> Vec<&[u8]> {
-        match (&self.user, &self.password) {
-            (Some(user), Some(password)) => vec![b"AUTH2", user.as_bytes(), password.as_bytes()],
-            (None, Some(password)) => vec![b"AUTH", password.as_bytes()],
-            _ => Vec::new(),
-        }
-    }
-}
+pub(crate) const CLOSED: io::ErrorKind = io::ErrorKind::ConnectionAborted;
 
 /// Where the knowledge about a node comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -120,10 +53,16 @@ pub struct Peer {
     session: Session,
     ahead: Ahead,
     /// Whether an earlier connection may have made writes, which WAIT on this one does not cover.
-    pub(super) has_earlier_writes: bool,
+    pub(crate) has_earlier_writes: bool,
 }
 
 impl Peer {
+    /// Like [`Self::open`], for an address `host:port`.
+    pub(crate) fn at(address: &str, access: &Access) -> io::Result<Self> {
+        let (host, port) = parse_address(address)?;
+        Self::open(host, port, access)
+    }
+
     /// Connects and logs in.
     ///
     /// # Errors
@@ -182,7 +121,7 @@ impl Peer {
     }
 
     /// Whether the connection was lost, for example because the node has ended.
-    pub(super) fn is_lost(&mut self) -> bool {
+    pub(crate) fn is_lost(&mut self) -> bool {
         self.connection.is_none() || self.call(&["PING"]).is_err()
     }
 
@@ -217,7 +156,7 @@ impl Peer {
     }
 
     /// Sends requests now whose replies [later calls](super::ahead) take.
-    pub(super) fn ask_ahead(&mut self, requests: &[Vec<&str>]) {
+    pub(crate) fn ask_ahead(&mut self, requests: &[Vec<&str>]) {
         // A closed connection is left to the call, which checks for a restart.
         if let Some(connection) = self.connection.as_mut().filter(|_| self.session.is_replaceable())
             && !connection.is_closed()
@@ -227,11 +166,11 @@ impl Peer {
     }
 
     /// Whether the next call with these words takes a reply that was asked ahead.
-    pub(super) fn has_asked_ahead(&self, words: &[&str]) -> bool {
+    pub(crate) fn has_asked_ahead(&self, words: &[&str]) -> bool {
         self.ahead.has(words)
     }
 
-    pub(super) fn forget_ahead_but(&mut self, kept: &[&str]) {
+    pub(crate) fn forget_ahead_but(&mut self, kept: &[&str]) {
         self.ahead.forget_but(kept);
     }
 
@@ -265,17 +204,17 @@ impl Peer {
     }
 
     /// Whether the node is not known to have only database 0.
-    pub(super) fn may_have_databases(&self) -> bool {
+    pub(crate) fn may_have_databases(&self) -> bool {
         !self.session.has_one_database
     }
 
     /// Returns the database that requests go to.
-    pub(super) fn database(&self) -> u32 {
+    pub(crate) fn database(&self) -> u32 {
         let number = self.session.settings.get("SELECT").and_then(|words| words.get(1));
         number.and_then(|text| std::str::from_utf8(text).ok()?.parse().ok()).unwrap_or(0)
     }
 
-    pub(super) fn select(&mut self, database: u32) -> io::Result<()> {
+    pub(crate) fn select(&mut self, database: u32) -> io::Result<()> {
         if database == self.database() {
             return Ok(());
         }
@@ -284,7 +223,7 @@ impl Peer {
     }
 
     /// Like [`Self::select`], also after an error. A lost connection stays lost, so that the caller notices it.
-    pub(super) fn return_to(&mut self, database: u32) {
+    pub(crate) fn return_to(&mut self, database: u32) {
         if database != self.database() && (!self.is_connected() || self.select(database).is_err()) {
             self.disconnect();
             self.session.settings.insert("SELECT", vec!["SELECT".into(), database.to_string().into()]);
@@ -306,7 +245,7 @@ impl Peer {
 
     /// Replaces a closed connection, if that makes no difference to the caller.
     fn reopen(&mut self) -> io::Result<()> {
-        let old = self.disconnect();
+        let old = self.end_session();
         if !old.is_replaceable() {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
@@ -315,15 +254,20 @@ impl Peer {
             return Ok(());
         }
         // The caller acts on earlier replies. After a restart, a copy that they showed may be gone.
-        let info = self.send_once(&[&["INFO", "server"]])?;
+        let info = self.send_once(&[&Info::request(&["server"])])?;
         match info.iter().filter_map(Value::text).any(|info| old.suggests_restart(&info)) {
             true => Err(io::Error::new(CLOSED, "the connection ended, and the node has just started")),
             false => Ok(()),
         }
     }
 
-    /// Drops the connection, and returns its state. The next request opens a new one.
-    pub(super) fn disconnect(&mut self) -> Session {
+    /// Drops the connection. The next request opens a new one.
+    pub(crate) fn disconnect(&mut self) {
+        self.end_session();
+    }
+
+    /// Drops the connection, and returns its state.
+    fn end_session(&mut self) -> Session {
         self.connection = None;
         self.ahead = Ahead::default();
         self.has_earlier_writes = true;
@@ -339,7 +283,7 @@ impl Peer {
 
     /// Returns the name of the node's present process, if INFO shows it. While the connection is in
     /// use, this needs no request.
-    pub(super) fn run_id(&mut self) -> io::Result<Option<String>> {
+    pub(crate) fn run_id(&mut self) -> io::Result<Option<String>> {
         let is_fresh = self.session.last_reply.is_some_and(|last| last.elapsed() < SIGN_OF_LIFE);
         // Unread replies would hide that the connection has ended.
         if !is_fresh
@@ -347,23 +291,23 @@ impl Peer {
             || self.ahead.is_waiting()
             || self.connection()?.is_closed()
         {
-            self.call(&["INFO", "server"])?;
+            self.call(&Info::request(&["server"]))?;
         }
         Ok(self.session.run_id.clone())
     }
 
     /// Like [`Self::run_id`], as far as the present connection has shown it.
-    pub(super) fn known_run_id(&self) -> Option<String> {
+    pub(crate) fn known_run_id(&self) -> Option<String> {
         self.session.run_id.clone()
     }
 
     /// Like [`Self::call`], for a request that may take longer than others by this duration.
-    pub(super) fn call_slow<A: AsRef<[u8]>>(&mut self, words: &[A], longer: Duration) -> io::Result<Value> {
+    pub(crate) fn call_slow<A: AsRef<[u8]>>(&mut self, words: &[A], longer: Duration) -> io::Result<Value> {
         self.slowly(longer, |peer| peer.call(words))
     }
 
     /// Sends requests that may take longer than others by this duration.
-    pub(super) fn slowly<T>(
+    pub(crate) fn slowly<T>(
         &mut self,
         longer: Duration,
         ask: impl FnOnce(&mut Self) -> io::Result<T>,
@@ -374,7 +318,7 @@ impl Peer {
 
     /// Sends requests with this time limit for each reply. It fails at once if the last request
     /// has failed.
-    pub(super) fn within<T>(
+    pub(crate) fn within<T>(
         &mut self,
         limit: Duration,
         ask: impl FnOnce(&mut Self) -> io::Result<T>,
@@ -399,7 +343,7 @@ impl Peer {
     }
 
     /// Sends a request after ASKING, and returns its reply.
-    pub(super) fn call_asking<A: AsRef<[u8]>>(&mut self, words: &[A]) -> io::Result<Value> {
+    pub(crate) fn call_asking<A: AsRef<[u8]>>(&mut self, words: &[A]) -> io::Result<Value> {
         let words = Vec::from_iter(words.iter().map(AsRef::as_ref));
         let mut replies = self.exchange(&[&[&b"ASKING"[..]], &words])?;
         match replies.first() {
@@ -422,7 +366,7 @@ impl Peer {
     ///
     /// # Errors
     /// The reply, if it is another one.
-    pub(super) fn is_ok<A: AsRef<[u8]>>(&self, words: &[A], reply: &Value) -> io::Result<()> {
+    pub(crate) fn is_ok<A: AsRef<[u8]>>(&self, words: &[A], reply: &Value) -> io::Result<()> {
         match reply {
             Value::Status(s) if s == "OK" => Ok(()),
             other => Err(self.unexpected(words, other)),
@@ -451,143 +395,6 @@ impl Peer {
         }
     }
 
-    /// Returns the node's view of the cluster (CLUSTER NODES). Its own address is empty there if it
-    /// has not met another node yet.
-    ///
-    /// # Errors
-    /// When the reply is not a valid text of this kind, or is too large.
-    pub(crate) fn view(&mut self) -> io::Result<Loaded> {
-        let words = ["CLUSTER", "NODES"];
-        let text = self.text(&words)?;
-        super::limits::check_view(&text).map_err(|e| self.wrong("CLUSTER NODES", &e))?;
-        match nodes_conf::parse_view(text.as_bytes()) {
-            Ok(Some(view)) => self.note_circle(&view.saved).map(|()| view),
-            Ok(None) => Err(self.wrong("CLUSTER NODES", &"an empty answer")),
-            Err(e) => Err(self.wrong("CLUSTER NODES", &e)),
-        }
-    }
-
-    /// Returns the node's config epoch and its current epoch (CLUSTER INFO).
-    ///
-    /// # Errors
-    /// When the reply has no such fields.
-    pub(crate) fn epochs(&mut self) -> io::Result<[u64; 2]> {
-        let text = self.text(&["CLUSTER", "INFO"])?;
-        let field = |name: &str| {
-            let value = info_field(&text, name).and_then(|v| v.parse().ok());
-            value.ok_or_else(|| self.wrong("CLUSTER INFO", &format!("has no {name}")))
-        };
-        Ok([field("cluster_my_epoch")?, field("cluster_current_epoch")?])
-    }
-
-    /// Returns the number of keys that the node holds of a slot, in all databases.
-    ///
-    /// # Errors
-    /// As [`Self::count`].
-    pub(crate) fn keys_in_slot(&mut self, slot: u16) -> io::Result<usize> {
-        Ok(self.keys_in_slots(&[slot])?.remove(&slot).unwrap_or(0))
-    }
-
-    /// Returns those of the slots of which the node holds keys, with the number of keys. The
-    /// requests are sent in batches, so that other clients are served in between.
-    ///
-    /// # Errors
-    /// As [`Self::count`].
-    pub(crate) fn keys_in_slots(&mut self, slots: &[u16]) -> io::Result<BTreeMap<u16, usize>> {
-        if slots.is_empty() {
-            return Ok(BTreeMap::new());
-        }
-        self.count_in_each_database(|peer| peer.keys_in_database(slots))
-    }
-
-    /// Like [`Self::keys_in_slots`], for the selected database.
-    pub(crate) fn keys_in_database(&mut self, slots: &[u16]) -> io::Result<BTreeMap<u16, usize>> {
-        let few = if slots.len() > BATCH { self.slots_of_few_keys() } else { None };
-        let slots: Vec<u16> =
-            slots.iter().copied().filter(|slot| few.as_ref().is_none_or(|few| few.contains(slot))).collect();
-        self.count_each(&slots)
-    }
-
-    /// Like [`Self::keys_in_slots`], and also counts the keys of an import of Valkey, which DBSIZE and
-    /// SCAN leave out.
-    pub(crate) fn keys_in_each(&mut self, slots: &SlotSet) -> io::Result<BTreeMap<u16, usize>> {
-        let slots = Vec::from_iter(slots.iter().map(u16::from));
-        self.count_in_each_database(|peer| peer.count_each(&slots))
-    }
-
-    fn count_each(&mut self, slots: &[u16]) -> io::Result<BTreeMap<u16, usize>> {
-        let mut held = BTreeMap::new();
-        for batch in if self.shows_no_keys { &[] } else { slots }.chunks(BATCH) {
-            let words = |slot: &u16| vec!["CLUSTER".into(), "COUNTKEYSINSLOT".into(), slot.to_string()];
-            let requests: Vec<Vec<String>> = batch.iter().map(words).collect();
-            let replies = self.call_all(&requests)?;
-            for ((&slot, words), reply) in batch.iter().zip(&requests).zip(&replies) {
-                match reply {
-                    Value::Int(0) => {}
-                    Value::Int(n @ 1..) => drop(held.insert(slot, usize::try_from(*n).unwrap_or(usize::MAX))),
-                    other => return self.withheld_counts(slots, words, other),
-                }
-            }
-        }
-        Ok(held)
-    }
-
-    /// Returns the slots of all keys. Returns `None` if the node has many keys, or does not allow SCAN.
-    fn slots_of_few_keys(&mut self) -> Option<BTreeSet<u16>> {
-        let keys = self.shown_keys().ok().filter(|keys| *keys <= FEW_KEYS)?;
-        let (mut slots, mut cursor) = (BTreeSet::new(), "0".to_string());
-        if keys == 0 {
-            return Some(slots);
-        }
-        // A node that never comes to an end is not believed.
-        for _ in 0..=keys {
-            let Ok(Value::Array(reply)) = self.call(&["SCAN", &cursor, "COUNT", SCANNED]) else {
-                return None;
-            };
-            let [next, Value::Array(found)] = &reply[..] else { return None };
-            slots.extend(found.iter().filter_map(|key| match key {
-                Value::Bulk(key) => Some(u16::from(key_slot(key))),
-                _ => None,
-            }));
-            cursor = next.text()?;
-            if cursor == "0" {
-                return Some(slots);
-            }
-        }
-        None
-    }
-
-    /// Returns at most `most` keys of a slot.
-    ///
-    /// # Errors
-    /// When the reply is no list of keys of that slot.
-    pub(crate) fn some_keys(&mut self, slot: u16, most: usize) -> io::Result<Vec<Vec<u8>>> {
-        Ok(self.some_keys_of(&[slot], most)?.pop().unwrap_or_default())
-    }
-
-    /// Returns at most `most` keys of each of these slots, in the order of the slots.
-    pub(super) fn some_keys_of(&mut self, slots: &[u16], most: usize) -> io::Result<Vec<Vec<Vec<u8>>>> {
-        let words =
-            |slot: &u16| vec!["CLUSTER".into(), "GETKEYSINSLOT".into(), slot.to_string(), most.to_string()];
-        let requests: Vec<Vec<String>> = slots.iter().map(words).collect();
-        let replies = self.call_all(&requests)?;
-        let mut all = Vec::with_capacity(slots.len());
-        for ((&slot, words), reply) in slots.iter().zip(&requests).zip(replies) {
-            let Value::Array(values) = reply else { return Err(self.unexpected(words, &reply)) };
-            let mut keys = Vec::with_capacity(values.len());
-            for value in values {
-                match value {
-                    Value::Bulk(key) if key_slot(&key) == Slot::new(slot) && keys.len() < most => {
-                        keys.push(key);
-                    }
-                    other => return Err(self.unexpected(words, &other)),
-                }
-            }
-            all.push(keys);
-        }
-        Ok(all)
-    }
-
     /// Returns an error about a reply that is an error or has the wrong form.
     pub(crate) fn unexpected<A: AsRef<[u8]>>(&self, words: &[A], reply: &Value) -> io::Error {
         let request = shown(words);
@@ -604,7 +411,7 @@ impl Peer {
     }
 
     /// Returns an error that names the node's address and the request.
-    pub(super) fn wrong(&self, what: &str, problem: &dyn fmt::Display) -> io::Error {
+    pub(crate) fn wrong(&self, what: &str, problem: &dyn fmt::Display) -> io::Error {
         io::Error::other(format!("{}: {what}: {problem}", self.address()))
     }
 
@@ -614,7 +421,7 @@ impl Peer {
     }
 
     /// Whether this tool speaks TLS to the node.
-    pub(super) fn has_tls(&mut self) -> io::Result<bool> {
+    pub(crate) fn has_tls(&mut self) -> io::Result<bool> {
         Ok(self.connection()?.has_tls())
     }
 
@@ -639,9 +446,10 @@ impl Peer {
         let address = self.address();
         let target =
             if self.host.contains(':') { format!("[{}]:{}", self.host, self.port) } else { address.clone() };
-        let mut connection =
-            Connection::open_with(&target, self.access.patience, self.access.tls.as_ref())
-                .map_err(|e| io::Error::new(e.kind(), format!("{address}: cannot connect: {e}")))?;
+        let mut connection = self
+            .access
+            .connect(&target)
+            .map_err(|e| io::Error::new(e.kind(), format!("{address}: cannot connect: {e}")))?;
         if self.access.patience > SILENCE && self.access.lookout.of(&address).is_some() {
             connection.look_out(self.access.lookout.question(address), self.access.patience)?;
         }
@@ -674,7 +482,7 @@ impl std::error::Error for Refused {}
 
 /// Returns the error reply of a node that caused this error, if there is one. An error that was
 /// made from the message of another one has lost it.
-pub(super) fn error_reply(error: &io::Error) -> Option<&str> {
+pub(crate) fn error_reply(error: &io::Error) -> Option<&str> {
     error.get_ref()?.downcast_ref::<Refused>().map(|refused| refused.reply.as_str())
 }
 
@@ -690,49 +498,6 @@ fn clarify(e: io::Error) -> io::Error {
         }
         _ => e,
     }
-}
-
-/// Returns a request for an error message, without passwords and without all keys of a MIGRATE.
-fn shown<A: AsRef<[u8]>>(words: &[A]) -> String {
-    let word = |w: &A| String::from_utf8_lossy(w.as_ref()).into_owned();
-    let has_data = matches!(words.first().map(word).as_deref(), Some("MIGRATE" | "RESTORE"));
-    let kept = before_passwords(words).min(if has_data { 3 } else { 5 });
-    let mut text = words.iter().take(kept).map(word).collect::<Vec<_>>().join(" ");
-    if words.len() > kept {
-        text.push_str(" ...");
-    }
-    short(&text)
-}
-
-/// Returns how many words of a request stand before the first one that may be a password.
-pub fn before_passwords<A: AsRef<[u8]>>(words: &[A]) -> usize {
-    let words: Vec<String> =
-        words.iter().map(|w| String::from_utf8_lossy(w.as_ref()).to_lowercase()).collect();
-    let words: Vec<&str> = words.iter().map(String::as_str).collect();
-    let up_to = |is_mark: fn(&&str) -> bool| words.iter().position(is_mark).map_or(words.len(), |at| at + 1);
-    match words[..] {
-        ["auth" | "hello" | "migrate", ..] => up_to(|word| matches!(*word, "auth" | "auth2")),
-        ["config", "set", ..] => up_to(|word| word.ends_with("pass") || word.ends_with("auth")),
-        ["acl", "setuser", _, ..] => 3,
-        _ => words.len(),
-    }
-}
-
-/// Returns the first bytes of the description of a reply. All of it can be five times as large as the reply.
-fn beginning_of(reply: &Value) -> String {
-    let mut text = io::Cursor::new([0; 1024]);
-    // The error only says that the buffer is full.
-    let _ = write!(text, "{reply:?}");
-    String::from_utf8_lossy(&text.get_ref()[..text.position() as usize]).into()
-}
-
-/// Shortens a long text, and replaces control characters, which could affect a terminal.
-pub(crate) fn short(text: &str) -> String {
-    let mut cut: String = text.chars().take(200).map(|c| if c.is_control() { '?' } else { c }).collect();
-    if cut.len() < text.len() {
-        cut.push_str("...");
-    }
-    cut
 }
 
 #[cfg(test)]

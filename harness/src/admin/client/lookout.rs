@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use slotproof_model::{Flags, NodeId, SavedNode};
 
 use super::{Access, Peer};
-use crate::admin::resp::{HasVanished, SILENCE, split_address};
+use crate::admin::resp::{HasVanished, SILENCE};
 
 /// How long a node without a successor may be silent, in addition to three node timeouts.
 const MARGIN: Duration = Duration::from_secs(15);
@@ -27,7 +27,7 @@ impl SharedLookout {
     }
 
     /// Notes that a source is about to send at most this number of bytes in large keys.
-    pub(super) fn expect_work(&self, address: String, bytes: u64) {
+    pub(crate) fn expect_work(&self, address: String, bytes: u64) {
         if let Some(it) = self.of(&address) {
             lock(&it.state).work.insert(address, Duration::from_secs(bytes / SLOWEST));
         }
@@ -95,8 +95,7 @@ impl Lookout {
     fn ask_witness(&self, silent: NodeId) -> Option<(Vec<SavedNode>, Duration)> {
         let others = Vec::from_iter(self.nodes.iter().filter(|(_, [id, _])| *id != silent));
         let turn = lock(&self.state).turn.checked_rem(others.len())?;
-        let (host, port) = split_address(others[turn].0)?;
-        let mut witness = Peer::open(host, port, &self.access).ok()?;
+        let mut witness = Peer::at(others[turn].0, &self.access).ok()?;
         Some((witness.view().ok()?.saved.nodes, witness.node_timeout_or_usual()))
     }
 }

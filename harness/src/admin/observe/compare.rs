@@ -7,7 +7,7 @@
 use std::fmt;
 use std::io;
 
-use super::peer::{Peer, short};
+use crate::admin::client::{Peer, short};
 use crate::admin::resp::Value;
 
 /// A client has deleted or replaced the key between two requests, so the comparison begins again.
@@ -16,7 +16,7 @@ const MAX_ATTEMPTS: usize = 20;
 
 /// Describes the value of a key at a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Held {
+pub(crate) struct Held {
     /// Its type.
     kind: String,
     /// The text of a string, or the length of the DUMP for other types.
@@ -34,7 +34,7 @@ impl fmt::Display for Held {
 
 /// The result of comparing a key at two nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Compared {
+pub(crate) enum Compared {
     /// At least one of the nodes does not have the key any more.
     Alone,
     Equal,
@@ -42,7 +42,7 @@ pub(super) enum Compared {
     Different(Held, Held),
 }
 
-pub(super) fn compare(here: &mut Peer, there: &mut Peer, key: &[u8]) -> io::Result<Compared> {
+pub(crate) fn compare(here: &mut Peer, there: &mut Peer, key: &[u8]) -> io::Result<Compared> {
     for _ in 1..MAX_ATTEMPTS {
         match compare_once(here, there, key) {
             Err(e) if e.kind() == CHANGED => {}
@@ -200,7 +200,7 @@ mod tests {
     use std::io::Write;
 
     use super::*;
-    use crate::admin::reshard::Access;
+    use crate::admin::client::Access;
 
     #[test]
     fn scores_are_compared_as_numbers_and_members_as_texts() {

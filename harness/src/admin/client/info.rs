@@ -1,14 +1,18 @@
-//! Reads the fields of INFO and the directives of a node. A refused request stays apart from an
-//! answer, so that no caller takes "unknown" for "no".
+//! Sends INFO and CONFIG GET, and parses their replies. A refused request stays apart from an answer,
+//! so that no caller takes "unknown" for "no".
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::time::Duration;
 
 use slotproof_model::rules::{Product, Version, parse_version};
 
 use super::limits::MAX_FIELDS;
-use crate::admin::reshard::{Peer, short};
+use super::{Peer, short};
 use crate::admin::resp::{Value, info_fields};
+
+/// The node timeout that limits a wait if the node does not report its own.
+const USUAL_NODE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// An answer, or the reason why a node that runs has not given it.
 pub(crate) type Told<T> = Result<T, String>;
@@ -18,6 +22,13 @@ pub(crate) type Told<T> = Result<T, String>;
 pub(crate) struct Info(BTreeMap<String, String>);
 
 impl Info {
+    pub(super) const COMMAND: &str = "INFO";
+
+    /// Returns the request for these sections, or else for the default ones.
+    pub(crate) fn request<'a>(sections: &[&'a str]) -> Vec<&'a str> {
+        [&["INFO"], sections].concat()
+    }
+
     /// Sends a request whose reply consists of fields.
     ///
     /// # Errors
@@ -85,6 +96,12 @@ impl Info {
         counts.filter_map(|it| it.parse().ok()).fold(0, usize::saturating_add)
     }
 
+    /// Returns the numbers of the databases that have keys, in ascending order.
+    pub(crate) fn used_databases(&self) -> Vec<u32> {
+        let numbers = self.0.keys().filter_map(|name| name.strip_prefix("db")?.parse().ok());
+        Vec::from_iter(BTreeSet::from_iter(numbers))
+    }
+
     /// Returns the first database other than 0 that has keys.
     pub(crate) fn further_database(&self) -> Option<u32> {
         self.further_databases().min()
@@ -104,6 +121,29 @@ impl Info {
     /// whose release candidates have the number 8.3.
     pub(crate) fn hides_keys(&self) -> bool {
         self.version().is_some_and(|(product, version)| product == Product::Redis && version >= [8, 3, 0])
+    }
+}
+
+impl Peer {
+    /// Sends INFO for a caller that cannot go on without it, so a refusal is an error.
+    pub(crate) fn required_info(&mut self, sections: &[&str]) -> io::Result<Info> {
+        let words = Info::request(sections);
+        match self.call(&words)? {
+            reply @ Value::Error(_) => Err(self.unexpected(&words, &reply)),
+            reply => Info::of(&reply).map_err(|why| self.wrong(&words.join(" "), &why)),
+        }
+    }
+
+    /// Returns the value of a directive, or `None` if it is unknown because the node does not report it.
+    pub(crate) fn directive(&mut self, name: &str) -> io::Result<Option<String>> {
+        Ok(directive(self, name)?.ok())
+    }
+
+    /// Returns the node timeout, or the default if the node does not report it. The default is only
+    /// good for a wait that ends in an error.
+    pub(crate) fn node_timeout_or_usual(&mut self) -> Duration {
+        let ms = self.directive("cluster-node-timeout").ok().flatten().and_then(|ms| ms.parse().ok());
+        ms.map_or(USUAL_NODE_TIMEOUT, Duration::from_millis)
     }
 }
 

@@ -4,8 +4,9 @@
 use std::collections::BTreeMap;
 use std::io;
 
-use super::Peer;
-use crate::admin::resp::{Value, info_field};
+use super::Reading;
+use crate::admin::client::Peer;
+use crate::admin::resp::Value;
 
 /// Whether a reply to DBSIZE or COUNTKEYSINSLOT has the error code of such a node.
 fn is_withheld(reply: &Value) -> bool {
@@ -44,11 +45,11 @@ impl Peer {
 
     /// Returns the slots with keys and their numbers of keys, or `None` if INFO does not tell them.
     fn told_counts(&mut self) -> io::Result<Option<BTreeMap<u16, usize>>> {
-        let text = self.call(&["INFO", "slotkeys"])?.text().unwrap_or_default();
+        let reading = Reading::take_sections(self, &["slotkeys"])?;
         let parse = |pair: &str| {
             let (slot, keys) = pair.split_once('=')?;
             Some((slot.parse().ok()?, keys.parse().ok()?))
         };
-        Ok(info_field(&text, "slot_keys").and_then(|list| list.split_terminator(',').map(parse).collect()))
+        Ok(reading.field("slot_keys").and_then(|list| list.split_terminator(',').map(parse).collect()))
     }
 }

@@ -3,6 +3,7 @@
 
 use slotproof_model::SLOTS;
 
+use super::info::Info;
 use super::session::is_command;
 use crate::admin::resp::MAX_REPLY;
 
@@ -20,7 +21,7 @@ const MAX_LISTED: usize = 16;
 const MAX_DESCRIPTION: usize = 64 << 20;
 
 /// The requests whose replies have at most [`MAX_TEXT`].
-const TEXTS: [&str; 3] = ["INFO", "CLUSTER|NODES", "CLUSTER|INFO"];
+const TEXTS: [&str; 3] = [Info::COMMAND, "CLUSTER|NODES", "CLUSTER|INFO"];
 /// The requests whose replies have no names of keys, values or code. CLUSTER GETKEYSINSLOT is an exception.
 const DESCRIPTIONS: [&str; 24] = [
     "ACL", "ASKING", "AUTH", "BGSAVE", "CLUSTER", "COMMAND", "CONFIG", "DBSIZE", "HELLO", "LASTSAVE",
