@@ -30,7 +30,7 @@ fn an_ipv6_address_in_brackets_names_a_node() -> io::Result<()> {
         command.args(["node", "--bind", "::1", "--cluster-enabled", "yes", "--save", ""]);
         command.args(["--port", &port.to_string()]).current_dir(dir).stdout(Stdio::null());
         nodes.push((Process(command.spawn()?), ports));
-        wait_for("the node answers", || Peer::open("::1", port, &Access::default()).map(|_| true))?;
+        wait_for("the node answers", || Ok(Peer::open("::1", port, &Access::default()).map(|_| true)?))?;
         addresses.push(format!("[::1]:{port}"));
     }
     let [a, b, c] = [0, 1, 2].map(|n| addresses[n].as_str());

@@ -6,6 +6,7 @@ mod harmless;
 use std::ops::ControlFlow;
 use std::{fmt, io};
 
+use slotproof::admin::Result;
 use slotproof::admin::client::Access;
 use slotproof::admin::manager::{Console, Move, Progress, Rebalance, Way, is_doubt};
 use slotproof::admin::operate::{FixOptions, del_node, failover, fix, move_slots, rebalance};
@@ -59,7 +60,7 @@ fn with_replica(program: &Program) -> io::Result<(Cluster, [String; 4])> {
     Ok((cluster, addresses))
 }
 
-fn move_slot(console: &mut dyn Console, slot: u16, to: &str) -> io::Result<()> {
+fn move_slot(console: &mut dyn Console, slot: u16, to: &str) -> Result<()> {
     let options = MoveOptions { plan_first: PlanFirst::Nothing, ..MoveOptions::default() };
     move_slots(console, to, &Access::default(), (&[slot], to), &options)
 }

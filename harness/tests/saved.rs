@@ -47,7 +47,8 @@ fn with_open_slot(text: &str) -> String {
 
 fn read(text: &str) -> io::Result<SavedViews> {
     let mut saved = SavedViews::default();
-    saved.add(text).map(|()| saved)
+    saved.add(text)?;
+    Ok(saved)
 }
 
 #[track_caller]

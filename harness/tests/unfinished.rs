@@ -7,6 +7,7 @@ use std::io;
 use crate::support::{
     self, Kinds, checked, done, mixed, operate, ours, refused, says, slotproof, started, theirs,
 };
+use slotproof::admin::Error;
 use slotproof::admin::client::Access;
 use slotproof::admin::manager::{Console, Progress};
 use slotproof::admin::operate::{Create, create};
@@ -47,7 +48,7 @@ fn stop_create(nodes: &[String], replicas: usize, steps: usize) -> io::Result<bo
     match create(&mut console, &wanted, &Access::default()) {
         Ok(()) => Ok(false),
         Err(e) => {
-            assert_eq!(e.kind(), io::ErrorKind::Interrupted, "{e}\n{}", console.said);
+            assert!(matches!(e, Error::Interrupted(_)), "{e}\n{}", console.said);
             assert!(e.to_string().contains("To go on: run this command again"), "{e}");
             Ok(true)
         }

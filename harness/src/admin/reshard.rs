@@ -26,7 +26,6 @@ mod setslot;
 mod waits;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::num::NonZeroU32;
 use std::ops::ControlFlow;
 
@@ -41,7 +40,8 @@ use crate::admin::client::{Access, Peer};
 use crate::admin::manager::{Move, Survey};
 use crate::admin::observe::Checked;
 use crate::admin::observe::route::Route;
-use waits::{is_stop, or_stopped};
+use crate::admin::{Error, Result, failed};
+use waits::or_stopped;
 
 /// How many attempts are made to move a slot if a master is replaced each time, or a connection is
 /// lost.
@@ -137,12 +137,11 @@ pub fn reshard(
     to: &str,
     slots: &[u16],
     mut told: impl FnMut(u16, usize),
-) -> io::Result<Moved> {
+) -> Result<Moved> {
     let mut operator = Operator::connect(entry, &Access::default())?;
     operator.replace = true;
     let name = |text: &str| {
-        text.parse::<NodeId>()
-            .map_err(|_| io::Error::other(format!("{text} is not a master that can be reached")))
+        text.parse::<NodeId>().map_err(|_| failed(format!("{text} is not a master that can be reached")))
     };
     let (from, to) = (from.map(name).transpose()?, name(to)?);
     let mut keys: BTreeMap<u16, usize> = BTreeMap::new();
@@ -165,7 +164,7 @@ impl Operator {
     ///
     /// # Errors
     /// When one of them cannot be reached.
-    pub fn connect(entry: &str, access: &Access) -> io::Result<Self> {
+    pub fn connect(entry: &str, access: &Access) -> Result<Self> {
         let mut first = Peer::at(entry, access)?;
         let mut masters = BTreeMap::new();
         for node in first.view()?.saved.nodes {
@@ -183,13 +182,13 @@ impl Operator {
     ///
     /// # Errors
     /// When one of the masters cannot be reached any more.
-    pub(crate) fn of_survey(survey: &Survey) -> io::Result<Self> {
+    pub(crate) fn of_survey(survey: &Survey) -> Result<Self> {
         let masters = survey.masters().map(|m| {
             let mut peer = Peer::open(&m.peer.host, m.peer.port, &survey.access)?;
             peer.known_as.clone_from(&m.peer.known_as);
             Ok((m.id, peer))
         });
-        Ok(Self::of(masters.collect::<io::Result<_>>()?, &survey.access))
+        Ok(Self::of(masters.collect::<Result<_>>()?, &survey.access))
     }
 
     /// Creates an operator with connections to these masters.
@@ -219,7 +218,7 @@ impl Operator {
     /// # Errors
     /// When masters name different sources or targets for one slot. A person must decide about
     /// that.
-    pub fn open_slots(&mut self) -> io::Result<Vec<Move>> {
+    pub fn open_slots(&mut self) -> Result<Vec<Move>> {
         let mut open: BTreeMap<u16, Move> = BTreeMap::new();
         for (&id, master) in &mut self.masters {
             let seen = master.view()?.saved;
@@ -228,7 +227,7 @@ impl Operator {
             for found in given.chain(taken) {
                 let slot = found.slot;
                 if *open.entry(slot).or_insert_with(|| found.clone()) != found {
-                    return Err(io::Error::other(format!("slot {slot} is open in more than one way")));
+                    return Err(failed(format!("slot {slot} is open in more than one way")));
                 }
             }
         }
@@ -239,7 +238,7 @@ impl Operator {
     ///
     /// # Errors
     /// As [`Operator::open_slots`] and [`Operator::move_slots`].
-    pub fn resume(&mut self, observer: Observer<'_>) -> io::Result<Moved> {
+    pub fn resume(&mut self, observer: Observer<'_>) -> Result<Moved> {
         self.resume_journals(false)?;
         let open = self.open_slots()?;
         let moved = self.move_slots(&open, observer)?;
@@ -257,13 +256,13 @@ impl Operator {
         from: Option<NodeId>,
         to: NodeId,
         observer: Observer<'_>,
-    ) -> io::Result<Moved> {
+    ) -> Result<Moved> {
         // The target is asked, because it always knows its own slots.
         let seen = self.master(&to)?.view()?.saved.nodes;
         let mut moves = Vec::new();
         for &slot in slots {
             let owner = seen.iter().find(|n| n.slots.contains(Slot::new(slot))).map(|n| n.id);
-            let owner = owner.ok_or_else(|| io::Error::other(format!("slot {slot} has no owner")))?;
+            let owner = owner.ok_or_else(|| failed(format!("slot {slot} has no owner")))?;
             if owner == to || from.is_some_and(|f| f != owner) {
                 continue;
             }
@@ -283,21 +282,16 @@ impl Operator {
         it: &Move,
         keys: &mut usize,
         observer: Observer<'_>,
-    ) -> io::Result<ControlFlow<()>> {
+    ) -> Result<ControlFlow<()>> {
         self.guard.forget_departed();
         let ended = self.until_done(it, keys, observer);
         self.guard.forget_departed();
         self.settle_claims(it);
         let ended = or_stopped(self.confirm_departure(it, ended.is_err(), observer).and(ended));
-        ended.map_err(|e| io::Error::new(e.kind(), format!("moving slot {}: {e}", it.slot)))
+        ended.map_err(|e| e.reworded(|e| format!("moving slot {}: {e}", it.slot)))
     }
 
-    fn until_done(
-        &mut self,
-        it: &Move,
-        keys: &mut usize,
-        observer: Observer<'_>,
-    ) -> io::Result<ControlFlow<()>> {
+    fn until_done(&mut self, it: &Move, keys: &mut usize, observer: Observer<'_>) -> Result<ControlFlow<()>> {
         let mut last = String::new();
         for _ in 0..MAX_REPLACED {
             let now = self.as_it_is_now(it);
@@ -307,7 +301,12 @@ impl Operator {
                 self.track_old_copies();
             }
             match followed {
-                Err(e) if is_stop(&e) || !self.finds_replacement_after(&e, &now, observer)? => return Err(e),
+                Err(e)
+                    if matches!(e, Error::Interrupted(_))
+                        || !self.finds_replacement_after(&e, &now, observer)? =>
+                {
+                    return Err(e);
+                }
                 Err(e) => {
                     // A new master, or one that has restarted, may have old copies of moved keys.
                     self.checked.targets_were_empty = false;
@@ -316,18 +315,14 @@ impl Operator {
                 Ok(_) => return Ok(ControlFlow::Continue(())),
             }
         }
-        Err(io::Error::other(format!(
-            "{MAX_REPLACED} attempts have failed, the last one with this error: {last}"
-        )))
+        Err(failed(format!("{MAX_REPLACED} attempts have failed, the last one with this error: {last}")))
     }
 
     /// Returns the connection to a master.
     ///
     /// # Errors
     /// When this operator does not know the master.
-    pub(crate) fn master(&mut self, id: &NodeId) -> io::Result<&mut Peer> {
-        self.masters
-            .get_mut(id)
-            .ok_or_else(|| io::Error::other(format!("{id} is not a master that can be reached")))
+    pub(crate) fn master(&mut self, id: &NodeId) -> Result<&mut Peer> {
+        self.masters.get_mut(id).ok_or_else(|| failed(format!("{id} is not a master that can be reached")))
     }
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use clap::Args;
+use slotproof::admin::Error;
 use slotproof::admin::audit::{Level, Severity, audit_saved, audit_with_migrations, kinds};
 use slotproof::report::check::limits;
 
@@ -49,9 +50,9 @@ pub(crate) struct Audit {
 
 pub(crate) fn run(args: &Audit) -> Exit {
     let entry = args.entry.join(":");
-    let audit = args.files.read_with(&args.entry).and_then(|saved| match saved {
+    let audit = args.files.read_with(&args.entry).map_err(Error::from).and_then(|saved| match saved {
         Some(views) => audit_saved(&views),
-        None if args.entry.len() > 2 => Err(std::io::Error::other("name one node: host:port, or host port")),
+        None if args.entry.len() > 2 => Err(Error::Failed("name one node: host:port, or host port".into())),
         None => audit_with_migrations(&entry, &args.login.access(args.timeout.max(Duration::from_secs(1)))?),
     });
     let mut audit = match audit {

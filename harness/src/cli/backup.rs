@@ -1,9 +1,9 @@
 //! The arguments of `slotproof cluster backup` and `restore`.
 
-use std::io;
 use std::path::PathBuf;
 
 use clap::Args;
+use slotproof::admin::Result;
 use slotproof::admin::backup::{RestoreOptions, backup, restore};
 use slotproof::admin::client::Access;
 use slotproof::admin::manager::Console;
@@ -52,13 +52,13 @@ pub(super) struct Restore {
 }
 
 impl Backup {
-    pub(super) fn run(&self, console: &mut dyn Console, access: &Access) -> io::Result<()> {
+    pub(super) fn run(&self, console: &mut dyn Console, access: &Access) -> Result<()> {
         backup(console, &self.entry, access, &self.directory)
     }
 }
 
 impl Restore {
-    pub(super) fn run(&self, console: &mut dyn Console, access: &Access) -> io::Result<()> {
+    pub(super) fn run(&self, console: &mut dyn Console, access: &Access) -> Result<()> {
         let mut options = RestoreOptions::default();
         options.skip_misplaced = self.skip_misplaced;
         options.take_misplaced = self.take_misplaced;

@@ -1,12 +1,12 @@
 //! `slotproof cluster`: accepts the arguments of `redis-cli --cluster`, also in the spelling of
 //! redis-trib.
 
-use std::io;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use slotproof::admin::manager::{self, Console, NodeFilter, Rebalance, WayOn};
 use slotproof::admin::operate::{self, Create};
+use slotproof::admin::{Error, Result};
 
 use super::audit::{self, Audit};
 use super::backup::{Backup, Restore};
@@ -186,8 +186,10 @@ pub(crate) fn run(args: &Cluster) -> Exit {
         return audit::run(wanted);
     }
     let ended = match args.json {
-        true => handle_signals().and_then(|()| work(&mut JsonLines::new(args.is_verbose()), args)),
-        false => Terminal::new().and_then(|mut terminal| {
+        true => handle_signals()
+            .map_err(Error::from)
+            .and_then(|()| work(&mut JsonLines::new(args.is_verbose()), args)),
+        false => Terminal::new().map_err(Error::from).and_then(|mut terminal| {
             terminal.verbose = args.is_verbose();
             work(&mut terminal, args)
         }),
@@ -195,8 +197,8 @@ pub(crate) fn run(args: &Cluster) -> Exit {
     let error = ended.err();
     let status = match &error {
         None => Exit::Success,
-        Some(e) if e.kind() == io::ErrorKind::Interrupted => Exit::Interrupted,
-        Some(e) if manager::is_doubt(e) => Exit::InDoubt,
+        Some(Error::Interrupted(_)) => Exit::Interrupted,
+        Some(Error::Doubt(_)) => Exit::InDoubt,
         Some(_) => Exit::Failure,
     };
     let next = error.as_ref().and_then(WayOn::of).and_then(|way| args.next(way));
@@ -209,7 +211,7 @@ pub(crate) fn run(args: &Cluster) -> Exit {
     status
 }
 
-fn work(console: &mut dyn Console, args: &Cluster) -> io::Result<()> {
+fn work(console: &mut dyn Console, args: &Cluster) -> Result<()> {
     let access = args.login.access(PATIENCE)?;
     match &args.command {
         Command::Create { nodes, replicas, yes } => {
@@ -264,7 +266,7 @@ fn work(console: &mut dyn Console, args: &Cluster) -> io::Result<()> {
             };
             let words: Vec<String> = words.into_iter().cloned().collect();
             if words.is_empty() {
-                return Err(io::Error::other("which command?"));
+                return Err(Error::Failed("which command?".into()));
             }
             manager::call(console, entry, &words, which, &access)
         }

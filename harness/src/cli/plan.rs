@@ -1,7 +1,6 @@
 //! `slotproof plan`: finds out what a change of a live cluster can lose, before any command is
 //! sent.
 
-use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -13,6 +12,7 @@ use slotproof::admin::planner::{
     Answer, Change, Faults, Limits, MoveTerms, Repair, SavedCluster, Server, Strategy, Tool, plan_repair,
     report_replacement, report_slots, report_with,
 };
+use slotproof::admin::{Error, Result};
 use slotproof::report::check::limits;
 
 use super::changes::{Discarding, Fixing, Promotion, Rebalancing, Resharding, Role};
@@ -167,7 +167,7 @@ struct At {
 
 impl Plan {
     /// Returns the node that is asked first, and the node that joins or leaves. Each may be empty.
-    fn nodes(&self) -> io::Result<(String, &str)> {
+    fn nodes(&self) -> Result<(String, &str)> {
         let (at, node) = match &self.what {
             What::Reshard { at, .. } | What::Rebalance { at, .. } | What::Failover { at, .. } => {
                 (&at.at[..], "")
@@ -181,14 +181,14 @@ impl Plan {
         };
         match (&self.entry, at) {
             (Some(entry), [other, ..]) => {
-                Err(io::Error::other(format!("name one node to ask, not {entry} and {other}")))
+                Err(Error::Failed(format!("name one node to ask, not {entry} and {other}")))
             }
             (entry, _) => Ok((entry.clone().unwrap_or_else(|| at.join(":")), node)),
         }
     }
 
     /// Returns the limits and the way of the plan, which the options of the planned command can set too.
-    fn limits(&self) -> io::Result<(Limits, MoveTerms)> {
+    fn limits(&self) -> Result<(Limits, MoveTerms)> {
         let (time, terms) = match &self.what {
             What::Reshard { how: Resharding { plan, moves, .. }, .. }
             | What::Rebalance { how: Rebalancing { plan, moves, .. }, .. } => {
@@ -207,10 +207,10 @@ impl Plan {
     }
 
     /// Returns the cluster of `--file`, if that is given.
-    fn saved(&self, entry: &str) -> io::Result<Option<SavedCluster>> {
+    fn saved(&self, entry: &str) -> Result<Option<SavedCluster>> {
         let Some(views) = self.files.read(entry)? else {
             let mistake =
-                || io::Error::other("--server is only for saved views: live nodes name their programs");
+                || Error::Failed("--server is only for saved views: live nodes name their programs".into());
             return if self.server.is_some() { Err(mistake()) } else { Ok(None) };
         };
         let mut saved = SavedCluster::default();
@@ -243,7 +243,7 @@ pub(crate) fn run(args: &Plan) -> Exit {
     }
 }
 
-fn work(args: &Plan) -> io::Result<Exit> {
+fn work(args: &Plan) -> Result<Exit> {
     let ((entry, node), (limits, terms)) = (args.nodes()?, args.limits()?);
     let (saved, access) = (args.saved(&entry)?, args.login.access(PATIENCE)?);
     if is_given("discard_last_copy") {
@@ -255,7 +255,7 @@ fn work(args: &Plan) -> io::Result<Exit> {
     };
     let report = match &args.what {
         What::Fix { .. } | What::Replace { .. } if saved.is_some() => {
-            Err(io::Error::other("saved views do not show the keys: plan this on the live cluster"))
+            Err(Error::Failed("saved views do not show the keys: plan this on the live cluster".into()))
         }
         What::Fix { at, how } => {
             let (mut options, moves) = how.options();
@@ -267,7 +267,7 @@ fn work(args: &Plan) -> io::Result<Exit> {
             (Some(slots), Some(saved)) => saved.report_slots(slots, &limits, args.by, terms.strategy),
             (Some(slots), None) => report_slots(&entry, &access, slots, &limits, args.by, terms),
             _ if how.from.is_none() || how.to.is_none() => {
-                Err(io::Error::other("a plan asks no questions: give --to, and --from or --ranges"))
+                Err(Error::Failed("a plan asks no questions: give --to, and --from or --ranges".into()))
             }
             _ => planned(Change::Reshard(Reshard { slots: how.slots.or(Some(1)), ..how.wanted() })),
         },
@@ -286,7 +286,7 @@ fn work(args: &Plan) -> io::Result<Exit> {
 }
 
 /// Prints a report, and returns the exit status for it.
-fn show(args: &Plan, planned: &Planned<'_>) -> io::Result<Exit> {
+fn show(args: &Plan, planned: &Planned<'_>) -> Result<Exit> {
     let report = planned.report;
     if let Some(dir) = &args.worlds {
         write_worlds(dir, &report.answer)?;
@@ -295,7 +295,7 @@ fn show(args: &Plan, planned: &Planned<'_>) -> io::Result<Exit> {
         }
     }
     if args.json {
-        out::line(serde_json::to_string_pretty(report)?);
+        out::line(serde_json::to_string_pretty(report).map_err(std::io::Error::from)?);
     } else if args.verbose {
         out::line(report);
     } else {
@@ -316,7 +316,7 @@ fn fix(
     access: &Access,
     limits: &Limits,
     yes: bool,
-) -> io::Result<Exit> {
+) -> Result<Exit> {
     let others = &options.other_nodes;
     let given = Vec::from_iter(OF_FIX.into_iter().filter(|(id, _)| is_given(id)));
     // The planned commands could do the opposite of such an option, so they are not sent then.
@@ -347,9 +347,9 @@ fn fix(
         }
         _ => last.push(next::line("", "cluster", &words, &[])),
     }
-    let repair = repair.map_err(|e| io::Error::other([&[e.to_string()], &last[..]].concat().join("\n")))?;
+    let repair = repair.map_err(|e| Error::Failed([&[e.to_string()], &last[..]].concat().join("\n")))?;
     if args.json {
-        out::line(serde_json::to_string_pretty(&repair)?);
+        out::line(serde_json::to_string_pretty(&repair).map_err(std::io::Error::from)?);
         last.iter().filter(|_| !given.is_empty()).for_each(out::aside);
     } else {
         out::line(&repair);
@@ -358,7 +358,7 @@ fn fix(
     Ok(if repair.is_healthy() { Exit::Success } else { Exit::Failure })
 }
 
-fn write_worlds(dir: &std::path::Path, answer: &Answer) -> io::Result<()> {
+fn write_worlds(dir: &std::path::Path, answer: &Answer) -> Result<()> {
     std::fs::create_dir_all(dir)?;
     for (n, tried) in (1..).zip(answer.trials.iter().filter(|tried| !tried.scenario.is_empty())) {
         let fault = if tried.fault.is_empty() { "no fault" } else { &tried.fault };

@@ -1,9 +1,9 @@
 //! The arguments of `slotproof cluster replace`.
 
-use std::io;
 use std::time::Duration;
 
 use clap::Args;
+use slotproof::admin::Result;
 use slotproof::admin::client::Access;
 use slotproof::admin::manager::Console;
 use slotproof::admin::operate::{self, ReplaceOptions};
@@ -47,7 +47,7 @@ pub(super) struct Replacing {
 }
 
 impl Replace {
-    pub(super) fn run(&self, console: &mut dyn Console, access: &Access) -> io::Result<()> {
+    pub(super) fn run(&self, console: &mut dyn Console, access: &Access) -> Result<()> {
         let (mut options, how) = (ReplaceOptions::default(), &self.how);
         options.plan.plan_first = super::changes::plan_first(how.accept_crashes, how.no_plan);
         (options.plan.plan_time, options.plan.yes) = (how.plan_time, how.yes);

@@ -78,7 +78,7 @@ fn audited(server: &'static str, jobs: &[(usize, String)]) -> io::Result<Audit> 
             _ => ":0\r\n".into(),
         });
     }
-    audit_with_migrations(&format!("127.0.0.1:{}", ports[0]), &Access::default())
+    Ok(audit_with_migrations(&format!("127.0.0.1:{}", ports[0]), &Access::default())?)
 }
 
 #[test]

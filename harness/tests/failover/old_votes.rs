@@ -124,7 +124,7 @@ fn nothing_waits(program: &Program) -> io::Result<()> {
     let cluster = there_and_back(program)?;
     assert!(!verdict(&cluster)?.contains(CONDITION));
     let entry = cluster.nodes[REPLICA].address();
-    failover(&mut Impatient, &entry, Way::Agreed, &Access::default(), &Default::default())
+    Ok(failover(&mut Impatient, &entry, Way::Agreed, &Access::default(), &Default::default())?)
 }
 
 #[test]

@@ -14,7 +14,7 @@ fn move_with(
         strike(&mut stage.0, step).expect("the fault");
         ControlFlow::Continue(())
     };
-    operator.bring(&[0], None, to, &mut observer).map(drop)
+    Ok(operator.bring(&[0], None, to, &mut observer).map(drop)?)
 }
 
 #[test]

@@ -50,7 +50,7 @@ fn move_and_replace(stage: &mut Stage, has_gap: bool) -> io::Result<()> {
     };
     operator.bring(&[2, 1], None, to, &mut observer)?;
     // In the same call, this slot would move in one group with the second.
-    operator.bring(&[0], None, successor, &mut observer).map(drop)
+    Ok(operator.bring(&[0], None, successor, &mut observer).map(drop)?)
 }
 
 #[test]

@@ -4,6 +4,7 @@ use std::sync::mpsc;
 use std::time::Duration;
 use std::{fmt, thread};
 
+use slotproof::admin;
 use slotproof::admin::client::Access;
 use slotproof::admin::manager::{Console, Progress, is_doubt};
 use slotproof::admin::operate::move_slots;
@@ -35,7 +36,10 @@ impl Console for Stopping<'_> {
 }
 
 /// Moves 30 keys, and runs `meanwhile`. The inner result is that of the move.
-fn stopped_move(cluster: &Cluster, meanwhile: impl FnOnce() -> io::Result<()>) -> io::Result<io::Result<()>> {
+fn stopped_move(
+    cluster: &Cluster,
+    meanwhile: impl FnOnce() -> io::Result<()>,
+) -> io::Result<admin::Result<()>> {
     let (source, to) = (&cluster.nodes[0], cluster.nodes[1].address());
     write(source, (0..30).map(|n| format!("SET {{06S}}{n} v")))?;
     wait_for("the replicas have the keys", || {
@@ -92,5 +96,6 @@ fn a_source_that_may_be_busy_with_a_large_key_is_awaited() -> io::Result<()> {
             })?;
         }
         cluster.nodes[0].resume()
-    })?
+    })??;
+    Ok(())
 }

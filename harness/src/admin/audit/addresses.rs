@@ -2,13 +2,13 @@
 //! at which it listens, or a hostname that leads nowhere.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 
 use slotproof_model::{Flags, NodeId};
 
 use super::facts::AllFacts;
 use super::kind::{Further, Kind};
 use super::report::{Detail, Findings};
+use crate::admin::Result;
 use crate::admin::client::info::{Told, refusal};
 use crate::admin::client::{Access, Peer, short};
 use crate::admin::manager::parallel::side_by_side;
@@ -29,7 +29,7 @@ pub(super) type Endpoint = (NodeId, String, u16);
 ///
 /// # Errors
 /// When the connection fails.
-pub(super) fn read(member: &mut Member) -> io::Result<Told<BTreeSet<Endpoint>>> {
+pub(super) fn read(member: &mut Member) -> Result<Told<BTreeSet<Endpoint>>> {
     let ranges = match member.peer.call(&["CLUSTER", "SLOTS"])? {
         Value::Array(ranges) => ranges,
         other => return Ok(Err(format!("CLUSTER SLOTS: {}", refusal(&other)))),

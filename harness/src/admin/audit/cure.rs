@@ -1,8 +1,6 @@
 //! Finds the changes of members that make the named nodes one healthy cluster. `plan fix` prints
 //! them, and `fix` runs them. They follow from the state alone, so an interrupted run can be repeated.
 
-use std::io;
-
 use slotproof_model::recipe::membership::{Manner, Step};
 use slotproof_model::recipe::rebuild::{Duplicate, Obstacle, rebuild};
 use slotproof_model::{NodeId, SlotSet};
@@ -11,7 +9,8 @@ use crate::admin::manager::candidate::{Candidate, Start, too_few_votes};
 use crate::admin::manager::jobs::shown;
 use crate::admin::manager::placement::Placement;
 use crate::admin::manager::roster::Roster;
-use crate::admin::manager::{Absent, Member, Survey, Way, failed, masterless, set_of};
+use crate::admin::manager::{Absent, Member, Survey, Way, masterless, set_of};
+use crate::admin::{Error, Result, failed};
 
 /// One change of members.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,7 +41,7 @@ pub(crate) enum Cure {
 ///
 /// # Errors
 /// When a node does not answer, or keys could be lost or hidden.
-pub(crate) fn of_members(roster: &mut Roster, gives_up_shards: bool) -> io::Result<Vec<Cure>> {
+pub(crate) fn of_members(roster: &mut Roster, gives_up_shards: bool) -> Result<Vec<Cure>> {
     let mut is_any_sought = false;
     for id in roster.named.keys() {
         let survey = &mut roster.survey;
@@ -90,7 +89,7 @@ pub(super) fn overrated(survey: &Survey) -> Vec<NodeId> {
 }
 
 /// Whether the members do not suspect a silent node yet, or can still elect a replica in its place.
-pub(crate) fn is_awaited(survey: &mut Survey, id: NodeId) -> io::Result<bool> {
+pub(crate) fn is_awaited(survey: &mut Survey, id: NodeId) -> Result<bool> {
     let Some(has_slots) = survey.absent.iter().find(|it| it.id == id).map(|it| it.has_slots) else {
         return Ok(false);
     };
@@ -126,8 +125,8 @@ fn replaced(roster: &Roster) -> Vec<NodeId> {
 }
 
 /// Finds a master for the slots of each one that has gone, and a place for each lone node with keys.
-fn of_data(roster: &mut Roster, gives_up_shards: bool) -> io::Result<Vec<Cure>> {
-    let mut lone = roster.lone.iter_mut().map(Member::holder).collect::<io::Result<Vec<_>>>()?;
+fn of_data(roster: &mut Roster, gives_up_shards: bool) -> Result<Vec<Cure>> {
+    let mut lone = roster.lone.iter_mut().map(Member::holder).collect::<Result<Vec<_>>>()?;
     lone.retain(|it| !it.data.slots.is_empty());
     if roster.survey.members.iter().all(|it| it.view.iter().all(|seen| seen.slots.is_empty()))
         && lone.iter().all(|it| it.data.holding.keys == Some(0))
@@ -209,7 +208,7 @@ fn of_data(roster: &mut Roster, gives_up_shards: bool) -> io::Result<Vec<Cure>> 
 
 /// Returns how a replica can replace its master. Without a majority, the other masters may run beyond a
 /// partition, and would lose their slots. So that needs a sign that the master `has_ended`.
-fn succession(survey: &Survey, replica: NodeId, has_ended: bool) -> io::Result<Way> {
+fn succession(survey: &Survey, replica: NodeId, has_ended: bool) -> Result<Way> {
     match survey.member(&replica).and_then(|it| too_few_votes(survey, it, Start::Command)) {
         None => Ok(Way::Force),
         Some(_) if has_ended => Ok(Way::Takeover),
@@ -228,7 +227,7 @@ fn heir<'a>(
     master: NodeId,
     slots: &[u16],
     may_be_empty: bool,
-) -> io::Result<Option<&'a mut Member>> {
+) -> Result<Option<&'a mut Member>> {
     let mut replicas = Vec::new();
     for replica in survey.members.iter_mut().filter(|it| it.master == Some(master)) {
         if may_be_empty || !replica.peer.keys_in_slots(slots)?.is_empty() {
@@ -242,7 +241,7 @@ fn heir<'a>(
     Ok(survey.members.iter_mut().find(|it| it.id == newest))
 }
 
-fn refusal(roster: &Roster, obstacle: Obstacle) -> io::Error {
+fn refusal(roster: &Roster, obstacle: Obstacle) -> Error {
     failed(match obstacle {
         Obstacle::SharedSlots(node, other) => format!(
             "{0} and {1} have slots in common, and are not two copies of one shard. One of them would delete its \

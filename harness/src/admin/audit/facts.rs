@@ -2,7 +2,6 @@
 //! keys.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::time::Duration;
 
 use slotproof_model::NodeId;
@@ -11,12 +10,12 @@ use super::addresses::{self, Endpoint};
 use crate::admin::client::info::{Info, Told};
 use crate::admin::client::short;
 use crate::admin::manager::candidate::Candidate;
-use crate::admin::manager::hidden::is_during_job;
 use crate::admin::manager::jobs::Record;
 use crate::admin::manager::parallel::side_by_side;
 use crate::admin::manager::{Absent, Member, Survey};
 use crate::admin::observe::Reading;
 use crate::admin::resp::Value;
+use crate::admin::{Error, Result, failed};
 
 /// Names of at most `EXAMPLES` keys are read for a slot, and for at most `SLOTS_WITH_EXAMPLES`
 /// slots of a node.
@@ -70,15 +69,12 @@ impl Facts {
             Self::read(&mut member, &open).map(|facts| (member, facts))
         });
         for ((id, host, address, is_master, has_slots), read) in names.into_iter().zip(read) {
-            match read.unwrap_or_else(|| Err(io::Error::other(format!("{address}: no reply in time")))) {
+            match read.unwrap_or_else(|| Err(failed(format!("{address}: no reply in time")))) {
                 Ok((member, facts)) => {
                     survey.members.push(member);
                     all.insert(id, facts);
                 }
-                Err(e) => {
-                    let why = e.to_string();
-                    survey.absent.push(Absent { id, host, address, is_master, has_slots, why });
-                }
+                Err(why) => survey.absent.push(Absent { id, host, address, is_master, has_slots, why }),
             }
         }
         all
@@ -86,7 +82,7 @@ impl Facts {
 
     /// # Errors
     /// When the connection fails. A refused request is no error: it is recorded in `refused`.
-    fn read(member: &mut Member, open: &[u16]) -> io::Result<Self> {
+    fn read(member: &mut Member, open: &[u16]) -> Result<Self> {
         let mut facts = Self::default();
         let reading = Reading::take(&mut member.peer)?;
         facts.refused.extend(
@@ -114,7 +110,7 @@ impl Facts {
         Ok(facts)
     }
 
-    fn count(&mut self, member: &mut Member, open: &[u16]) -> io::Result<()> {
+    fn count(&mut self, member: &mut Member, open: &[u16]) -> Result<()> {
         let counted = member.peer.keys_in_slots(open).and_then(|open| Ok((open, member.foreign_keys()?)));
         match counted {
             Ok((open, foreign)) => (self.open, self.foreign) = (open, foreign),
@@ -130,7 +126,7 @@ impl Facts {
         // A refused INFO is a finding already.
         match self.reading.info.as_ref().map_or(Ok(0), |_| member.peer.hidden_keys_given(&self.reading)) {
             Ok(hidden) => self.hidden = hidden,
-            Err(e) if is_during_job(&e) => self.not_checked = Some(e.to_string()),
+            Err(e @ Error::DuringJob(_)) => self.not_checked = Some(e.to_string()),
             Err(e) if member.peer.is_connected() => self.refused.push(short(&e.to_string())),
             Err(e) => return Err(e),
         }

@@ -23,7 +23,6 @@ pub(crate) mod verdict;
 pub(crate) mod versions;
 mod views;
 
-use std::io;
 use std::time::{Duration, Instant};
 
 use slotproof_model::recipe::LastCopy;
@@ -36,6 +35,7 @@ pub use report::{Detail, Finding, Report};
 pub use saved::audit_saved;
 pub use severity::Severity;
 
+use crate::admin::Result;
 use crate::admin::client::Access;
 use crate::admin::manager::{AGREEMENT, Survey, followers, replicas};
 use facts::Facts;
@@ -53,7 +53,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 ///
 /// # Errors
 /// When that node cannot be asked.
-pub fn audit(entry: &str, access: &Access) -> io::Result<Report> {
+pub fn audit(entry: &str, access: &Access) -> Result<Report> {
     audit_with_migrations(entry, access).map(|audit| audit.report)
 }
 
@@ -61,7 +61,7 @@ pub fn audit(entry: &str, access: &Access) -> io::Result<Report> {
 ///
 /// # Errors
 /// As [`audit`].
-pub fn audit_with_migrations(entry: &str, access: &Access) -> io::Result<Audit> {
+pub fn audit_with_migrations(entry: &str, access: &Access) -> Result<Audit> {
     let until = Instant::now() + AGREEMENT;
     loop {
         let (audit, is_urgent) = look(entry, access)?;
@@ -77,8 +77,8 @@ pub fn audit_with_migrations(entry: &str, access: &Access) -> io::Result<Audit> 
 
 /// Also returns whether a replica is about to lose a last copy. A later reading would find it empty
 /// like its master, and report nothing.
-fn look(entry: &str, access: &Access) -> io::Result<(Audit, bool)> {
-    let (mut survey, outsiders) = Survey::with_outsiders(entry, access)?;
+fn look(entry: &str, access: &Access) -> Result<(Audit, bool)> {
+    let mut survey = Survey::take(entry, access)?;
     let facts = Facts::read_all(&mut survey);
     let health = slots::health(&survey, &facts);
     let mut findings = Findings::default();
@@ -90,14 +90,17 @@ fn look(entry: &str, access: &Access) -> io::Result<(Audit, bool)> {
     versions::examine(&survey, &facts, &mut findings);
     let migrations = migrations::examine(&survey, &facts, &mut findings);
     for absent in &survey.absent {
-        if outsiders.contains_key(&absent.id) {
-            findings.add(Further::NodeStaysOut, Detail::at(&[&absent.address], absent.why.clone()));
+        if absent.why.outsider().is_some() {
+            findings.add(Further::NodeStaysOut, Detail::at(&[&absent.address], absent.why.to_string()));
             continue;
         }
         let role = if absent.is_master { "master" } else { "replica" };
-        let why = absent.why.trim_end_matches('.');
-        let mut text = format!("the {role} {} does not answer: {why}", absent.id);
-        if ["WRONGPASS", "NOAUTH"].iter().any(|code| why.contains(code)) {
+        let mut text = format!(
+            "the {role} {} does not answer: {}",
+            absent.id,
+            absent.why.to_string().trim_end_matches('.')
+        );
+        if ["WRONGPASS", "NOAUTH"].iter().any(|code| absent.why.has_code(code)) {
             text += ". It runs, and refuses this login: give each node the same user and password";
         } else if !survey.is_suspected(&absent.id) {
             text += ". No node suspects it. Unless it has only just crashed, it runs and clients are sent \

@@ -1,7 +1,6 @@
 //! Turns the answer of [`readiness`] for each shard into findings.
 
 use std::collections::BTreeMap;
-use std::io;
 
 use slotproof_model::NodeId;
 
@@ -10,6 +9,7 @@ use super::report::{Detail, Findings};
 use crate::admin::manager::parallel::side_by_side;
 use crate::admin::manager::{AGREEMENT, Member, Survey};
 use crate::admin::readiness::{self, Lack, Reason, Weight};
+use crate::admin::{Result, failed};
 
 /// Checks all shards in parallel. Returns a sentence for each kind of check that has no result and is no finding.
 pub(super) fn examine(survey: &Survey, findings: &mut Findings) -> Vec<String> {
@@ -18,8 +18,7 @@ pub(super) fn examine(survey: &Survey, findings: &mut Findings) -> Vec<String> {
     let (entry, access) = (survey.entry.clone(), survey.access.clone());
     let limit = access.patience.saturating_mul(6).saturating_add(AGREEMENT);
     let answers = side_by_side(shards.values().cloned().collect(), limit, move |addresses: Vec<String>| {
-        let members =
-            addresses.iter().map(|address| Member::at(address, &access)).collect::<io::Result<_>>()?;
+        let members = addresses.iter().map(|address| Member::at(address, &access)).collect::<Result<_>>()?;
         readiness::of_shard(&mut Survey {
             entry: entry.clone(),
             access: access.clone(),
@@ -29,7 +28,7 @@ pub(super) fn examine(survey: &Survey, findings: &mut Findings) -> Vec<String> {
     });
     let mut open: Vec<(Reason, usize)> = Vec::new();
     for (nodes, answer) in shards.into_values().zip(answers) {
-        let answer = answer.unwrap_or_else(|| Err(io::Error::other("no reply in time")));
+        let answer = answer.unwrap_or_else(|| Err(failed("no reply in time")));
         let answer = answer.unwrap_or_else(|e| {
             let text = format!("it is not known whether the shard of {} is ready: {e}", nodes[0]);
             findings.add(Kind::RefusedRequest, Detail { nodes, text, ..Detail::default() });

@@ -11,6 +11,7 @@ use super::kind::{About, Kind, Level, kinds};
 use super::meanings;
 use super::remedy::Remedy;
 use super::severity::Severity;
+use crate::admin::Result;
 use crate::admin::manager::shell::quote;
 use crate::admin::manager::{Event, EventKind, SavedViews, Survey, counted};
 use crate::report::check::property_in_words;

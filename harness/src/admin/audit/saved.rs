@@ -1,7 +1,5 @@
 //! Audits saved views, with those checks that need no answer of a node.
 
-use std::io;
-
 use slotproof_model::{Flags, SLOTS};
 
 use super::facts::{AllFacts, Facts};
@@ -9,13 +7,14 @@ use super::kind::Kind;
 use super::migrations::Audit;
 use super::report::{Detail, Findings, Report};
 use super::{addresses, shards, slots, views};
+use crate::admin::Result;
 use crate::admin::manager::{Health, Member, SavedViews, Seen, counted, set_of};
 
 /// Audits a cluster without a connection. [`Audit::cannot_tell`] says what that leaves open.
 ///
 /// # Errors
 /// When there is no view, or the views name too many nodes.
-pub fn audit_saved(saved: &SavedViews) -> io::Result<Audit> {
+pub fn audit_saved(saved: &SavedViews) -> Result<Audit> {
     let survey = saved.survey(None)?;
     let mut facts = AllFacts::from_iter(survey.members.iter().map(|it| (it.id, Facts::default())));
     // A finding must hold for each server, because the text does not name one.
@@ -26,7 +25,7 @@ pub fn audit_saved(saved: &SavedViews) -> io::Result<Audit> {
     shards::examine(&survey, &health, &facts, &mut findings);
     addresses::compare(&survey, &mut findings);
     for absent in &survey.absent {
-        findings.add(Kind::UnreachableNode, Detail::at(&[&absent.address], absent.why.clone()));
+        findings.add(Kind::UnreachableNode, Detail::at(&[&absent.address], absent.why.to_string()));
     }
     let (has_disagreement, silent) = saved.found_by_check();
     if has_disagreement && health.agree() {

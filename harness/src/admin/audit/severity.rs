@@ -6,6 +6,7 @@ use std::str::FromStr;
 use serde::Serialize;
 
 use super::kind::{About, Further, Kind, Level};
+use crate::admin::Result;
 
 /// How urgent a finding is. Later values are more urgent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]

@@ -1,6 +1,5 @@
 //! Decides whether a cluster is in order. `fix` and `plan fix` say so only if the audit agrees.
 
-use std::io;
 use std::time::{Duration, Instant};
 
 use super::Audit;
@@ -8,6 +7,7 @@ use super::kind::{About, Further, Kind, Level};
 use super::remedy::Action;
 use super::report::Finding;
 use super::severity::Severity;
+use crate::admin::Result;
 use crate::admin::client::Access;
 use crate::admin::manager::AGREEMENT;
 
@@ -43,7 +43,7 @@ impl Demand {
 
 /// Returns an audit with the problems and risks of a cluster. Problems that pass by themselves get a few seconds,
 /// or `patience` if they miss the demand.
-pub(crate) fn lasting(entry: &str, access: &Access, demand: Demand, patience: Duration) -> io::Result<Audit> {
+pub(crate) fn lasting(entry: &str, access: &Access, demand: Demand, patience: Duration) -> Result<Audit> {
     let steady = [
         Kind::UnreachableNode.into(),
         Kind::RefusedRequest.into(),

@@ -1,12 +1,11 @@
 //! Compares each key of a backup with what clients can read of it in a cluster.
 
-use std::io;
-
 use super::contents::Contents;
 use super::target::Target;
-use crate::admin::manager::{Console, failed};
+use crate::admin::manager::Console;
 use crate::admin::operate::read_keys;
 use crate::admin::readiness::key_name;
+use crate::admin::{Result, failed};
 
 /// The numbers of a backup's keys, by what a cluster has of them.
 #[derive(Default)]
@@ -25,7 +24,7 @@ pub(super) fn compare(
     contents: &Contents<'_>,
     target: &mut Target,
     advice: Option<&str>,
-) -> io::Result<Compared> {
+) -> Result<Compared> {
     let mut found = Compared::default();
     contents.visit(console, step, &mut |database, batch| {
         let expired = target.divide(database, batch, |master, entries| {

@@ -13,8 +13,9 @@ use super::manifest::{self, Shard, at};
 use super::owners::Owners;
 use super::progress::Meter;
 use super::{RestoreOptions, folders, load, memory, misplaced, plain};
-use crate::admin::manager::{Console, bytes, counted, failed, ranges_text, set_of};
+use crate::admin::manager::{Console, bytes, counted, ranges_text, set_of};
 use crate::admin::readiness::key_name;
+use crate::admin::{Error, Result, failed};
 
 const PRODUCERS: &str = "it has streams with idempotent producers, which a restore can't keep. An XADD with IDMP \
     that a client repeats would add its entry again. Add --skip-producers to accept that, or let Redis load the file";
@@ -92,7 +93,7 @@ impl<'d> Contents<'d> {
         path: &'d Path,
         only: Option<SlotSet>,
         options: &RestoreOptions,
-    ) -> io::Result<Self> {
+    ) -> Result<Self> {
         let (is_whole, slots) = (only.is_none(), only.unwrap_or_else(|| set_of(0..SLOTS)));
         let (directory, listed) = (manifest::directory_of(path), manifest::read(path, &slots)?);
         let is_plain = listed.is_none();
@@ -104,7 +105,7 @@ impl<'d> Contents<'d> {
                 let owners = Owners::of(&servers);
                 let load =
                     |(server, kept)| load::shard(console, directory, server, kept, &mut notes.warnings);
-                (servers.iter().zip(owners.kept_ranges()).map(load).collect::<io::Result<_>>()?, owners)
+                (servers.iter().zip(owners.kept_ranges()).map(load).collect::<Result<_>>()?, owners)
             }
         };
         let Notes { mut warnings, mut doubts } = notes;
@@ -138,8 +139,8 @@ impl<'d> Contents<'d> {
             let summary = file::read(directory, shard, &slots, &mut meter, &mut |database, batch| {
                 count(&mut own, database, batch)
             });
-            let summary = summary.map_err(|e| match (e.kind(), seal) {
-                (io::ErrorKind::InvalidData, Seal::Wrong) => {
+            let summary = summary.map_err(|e| match (&e, seal) {
+                (Error::Io(_, io::ErrorKind::InvalidData), Seal::Wrong) => {
                     at(&directory.join(&shard.file), "it is damaged: its checksum is wrong")
                 }
                 _ => e,
@@ -201,7 +202,7 @@ impl<'d> Contents<'d> {
     }
 
     /// Visits all keys, and shows that as a step with this name.
-    pub(super) fn visit(&self, console: &mut dyn Console, step: &str, visit: Visit<'_>) -> io::Result<()> {
+    pub(super) fn visit(&self, console: &mut dyn Console, step: &str, visit: Visit<'_>) -> Result<()> {
         let mut meter = Meter::start(console, step, manifest::size(&self.shards));
         self.shards
             .iter()
@@ -210,7 +211,7 @@ impl<'d> Contents<'d> {
 }
 
 /// Fails if the tool could read a value, but could not write and compare it.
-fn fits_into_memory(entry: &Entry, max_value: usize, max_request: usize) -> io::Result<()> {
+fn fits_into_memory(entry: &Entry, max_value: usize, max_request: usize) -> Result<()> {
     let needs = [(entry.bytes, "", max_value), (entry.request_bytes(), " in one piece", max_request)];
     let Some((size, how, limit)) = needs.into_iter().find(|(size, _, limit)| size > limit) else {
         return Ok(());
@@ -234,7 +235,7 @@ fn completeness(
     wanted: &SlotSet,
     used: &SlotSet,
     is_whole: bool,
-) -> io::Result<Option<String>> {
+) -> Result<Option<String>> {
     let (files, named) = (counted(shards.len(), "file"), owners.gap(wanted, used));
     let is_covered = named.is_none() && owners.cover(wanted);
     // The keys count even if each master is there, because it may have saved before it had its

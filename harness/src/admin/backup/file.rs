@@ -15,6 +15,7 @@ use slotproof_node::resp::Args;
 use super::manifest::{Shard, at};
 use super::memory;
 use super::progress::Meter;
+use crate::admin::{Error, Result};
 
 /// The number of bytes that are read at once.
 pub(super) const PIECE: usize = 256 << 10;
@@ -43,7 +44,7 @@ impl Source {
         Self::of_file(File::open(path)?)
     }
 
-    pub(super) fn of_shard(path: &Path, shard: &Shard) -> io::Result<Self> {
+    pub(super) fn of_shard(path: &Path, shard: &Shard) -> Result<Self> {
         let file = shard.loaded.as_ref().map_or_else(|| File::open(path), |it| it.dump.try_clone());
         file.and_then(Self::of_file).map_err(|e| at(path, e))
     }
@@ -75,7 +76,7 @@ impl Read for Source {
 }
 
 /// Returns the error of a [`Source`]. One that does not come from the system is about its compression.
-pub(super) fn read_error(path: &Path, error: &io::Error) -> io::Error {
+pub(super) fn read_error(path: &Path, error: &io::Error) -> Error {
     at(path, format!("{}{error}", if error.raw_os_error().is_none() { "it is damaged: " } else { "" }))
 }
 
@@ -160,7 +161,7 @@ pub(super) struct Summary {
 }
 
 /// Takes the number of a database, and some of its keys.
-pub(super) type Visit<'v> = &'v mut dyn FnMut(usize, &[Entry]) -> io::Result<()>;
+pub(super) type Visit<'v> = &'v mut dyn FnMut(usize, &[Entry]) -> Result<()>;
 
 /// What the last eight bytes of a file say about the others.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -173,7 +174,7 @@ pub(super) enum Seal {
 }
 
 /// Returns the checksum of a file without its last eight bytes, and what these say.
-pub(super) fn checksum(directory: &Path, shard: &Shard, meter: &mut Meter<'_>) -> io::Result<(String, Seal)> {
+pub(super) fn checksum(directory: &Path, shard: &Shard, meter: &mut Meter<'_>) -> Result<(String, Seal)> {
     let path = directory.join(&shard.file);
     let mut file = Source::of_shard(&path, shard)?;
     let (mut piece, mut crc, mut end) = (vec![0; PIECE], 0, Vec::new());
@@ -206,7 +207,7 @@ fn is_mark(bytes: &[u8]) -> bool {
 }
 
 /// Counts the bytes after the end of a dump and its mark. Fails if they are data, which would be left out.
-fn count_rest(path: &Path, mut rest: impl Read) -> io::Result<u64> {
+fn count_rest(path: &Path, mut rest: impl Read) -> Result<u64> {
     let mut first = Vec::new();
     rest.by_ref().take(2 * MARK as u64).read_to_end(&mut first).map_err(|e| read_error(path, &e))?;
     let why =
@@ -279,7 +280,7 @@ pub(super) fn read(
     wanted: &SlotSet,
     meter: &mut Meter<'_>,
     visit: Visit<'_>,
-) -> io::Result<Summary> {
+) -> Result<Summary> {
     let (path, slots) = (directory.join(&shard.file), shard.slot_set());
     let mut file = Source::of_shard(&path, shard)?;
     let (max_value, mut piece) = (memory::max_value(), vec![0; PIECE]);
@@ -288,7 +289,10 @@ pub(super) fn read(
     let (mut batch, mut database, mut bytes) = (Vec::new(), 0, 0);
     loop {
         let item = reader.read_item().map_err(|bad| {
-            io::Error::new(io::ErrorKind::InvalidData, at(&path, format!("Slotproof cannot read it: {bad}")))
+            Error::Io(
+                format!("{}: Slotproof cannot read it: {bad}", path.display()),
+                io::ErrorKind::InvalidData,
+            )
         })?;
         let ends_batch = match &item {
             Some(Item::Key { db, .. }) => *db != database,

@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
-use std::io::{self, Read};
+use std::io;
+use std::io::Read;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
@@ -18,6 +19,7 @@ use super::owners::Conf;
 use super::{replicas, spare};
 use crate::admin::client::limits::MAX_NODES;
 use crate::admin::manager::{Console, counted};
+use crate::admin::{Error, Result, failed};
 use crate::input::{MAX_ENTRIES, all_files_below};
 
 /// The greatest size of a manifest or a nodes.conf.
@@ -42,7 +44,7 @@ pub(super) fn find(
     path: &Path,
     appendonly: Option<bool>,
     notes: &mut Notes,
-) -> io::Result<Vec<Server>> {
+) -> Result<Vec<Server>> {
     if !path.is_dir() {
         return Ok(vec![of_file(path, notes)?]);
     }
@@ -78,7 +80,7 @@ pub(super) fn find(
 }
 
 /// Returns the server of a file that the operator has named.
-fn of_file(path: &Path, notes: &mut Notes) -> io::Result<Server> {
+fn of_file(path: &Path, notes: &mut Notes) -> Result<Server> {
     if !path.is_file() {
         return Err(at(path, "it is no ordinary file"));
     }
@@ -130,7 +132,7 @@ fn files_beside(path: &Path, doubts: &mut Vec<String>) -> Vec<(PathBuf, Kind)> {
 }
 
 /// Returns the files below a directory, without those that a server has not finished or has set aside.
-fn files_in_use(directory: &Path, notes: &mut Notes) -> io::Result<Vec<(PathBuf, Kind)>> {
+fn files_in_use(directory: &Path, notes: &mut Notes) -> Result<Vec<(PathBuf, Kind)>> {
     let mut files = all_files_below(directory).map_err(|e| at(directory, e))?;
     let has =
         |file: &Path, label| file.strip_prefix(directory).unwrap_or(file).to_string_lossy().contains(label);
@@ -149,7 +151,7 @@ fn files_in_use(directory: &Path, notes: &mut Notes) -> io::Result<Vec<(PathBuf,
     Ok(files.into_iter().map(|file| (file.clone(), Kind::of(&file))).collect())
 }
 
-fn logs(files: &[(PathBuf, Kind)]) -> io::Result<Vec<Server>> {
+fn logs(files: &[(PathBuf, Kind)]) -> Result<Vec<Server>> {
     let manifests = || files.iter().filter(|(_, kind)| *kind == Kind::Manifest).map(|(path, _)| path);
     let folders = BTreeSet::from_iter(manifests().map(|path| path.parent()));
     // A single file is the base of a manifest with its name, or a server ignores it for that manifest.
@@ -174,7 +176,7 @@ fn logs(files: &[(PathBuf, Kind)]) -> io::Result<Vec<Server>> {
 }
 
 /// Returns the error for append-only files that can't be loaded.
-pub(super) fn unusable_log(path: &Path, why: impl std::fmt::Display) -> io::Error {
+pub(super) fn unusable_log(path: &Path, why: impl std::fmt::Display) -> Error {
     at(
         path,
         format!(
@@ -276,7 +278,7 @@ fn partners<'f>(servers: &[&Server], files: &[&'f Path]) -> Vec<Option<&'f Path>
 }
 
 impl Server {
-    fn log(path: &Path, kind: &Kind) -> io::Result<Self> {
+    fn log(path: &Path, kind: &Kind) -> Result<Self> {
         let (mut parts, mut has_base) = (vec![path.to_owned()], true);
         if *kind == Kind::Manifest {
             let text = read_small(path).map_err(|e| unusable_log(path, e))?;
@@ -307,11 +309,11 @@ pub(super) fn read_conf(path: &Path) -> Option<Conf> {
     Conf::parse(is_conf.then(|| read_small(path))?.ok()?)
 }
 
-fn read_small(path: &Path) -> io::Result<Vec<u8>> {
+fn read_small(path: &Path) -> Result<Vec<u8>> {
     let mut text = Vec::new();
     match Source::open(path)?.take(MAX_TEXT_BYTES + 1).read_to_end(&mut text)? as u64 {
         0..=MAX_TEXT_BYTES => Ok(text),
-        _ => Err(io::Error::other(format!("such a file has at most {MAX_TEXT_BYTES} bytes"))),
+        _ => Err(failed(format!("such a file has at most {MAX_TEXT_BYTES} bytes"))),
     }
 }
 
@@ -320,7 +322,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_folder_that_cannot_be_listed_causes_a_doubt() -> io::Result<()> {
+    fn a_folder_that_cannot_be_listed_causes_a_doubt() -> Result<()> {
         let folder = tempfile::TempDir::new()?;
         for (dump, count) in [("dump.rdb", 0), ("absent/dump.rdb", 1)] {
             let mut doubts = Vec::new();

@@ -5,14 +5,14 @@
 //! statistics of RESTORE-ASKING.
 
 use std::collections::BTreeMap;
-use std::io;
 
 use slotproof_model::{NodeId, SlotSet};
 
 use crate::admin::client::Access;
 use crate::admin::manager::shell::quote;
-use crate::admin::manager::{Survey, failed, jobs, wait_for_agreement};
+use crate::admin::manager::{Survey, jobs, wait_for_agreement};
 use crate::admin::observe::Reading;
+use crate::admin::{Result, failed};
 
 /// The masters that own slots.
 pub(super) struct Layout(BTreeMap<NodeId, Owner>);
@@ -25,7 +25,7 @@ struct Owner {
 
 impl Layout {
     /// Surveys a cluster in which each slot has one owner, and none is moving.
-    pub(super) fn at_rest(entry: &str, access: &Access) -> io::Result<(Survey, Self)> {
+    pub(super) fn at_rest(entry: &str, access: &Access) -> Result<(Survey, Self)> {
         let (mut survey, health) = wait_for_agreement(entry, access)?;
         if let Some(absent) = survey.missed().next() {
             return Err(failed(format!("a master does not answer: {}", absent.why)));
@@ -55,7 +55,7 @@ impl Layout {
     }
 
     /// Returns an error if the cluster of the first survey has changed.
-    pub(super) fn is_unchanged(&self, first: &Survey) -> io::Result<()> {
+    pub(super) fn is_unchanged(&self, first: &Survey) -> Result<()> {
         let (_, now) = Self::at_rest(&first.entry, &first.access)?;
         for (id, before) in &self.0 {
             let change = match now.0.get(id) {

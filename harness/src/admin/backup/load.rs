@@ -15,6 +15,7 @@ use super::manifest::{Loaded, Shard, at};
 use super::memory;
 use super::progress::Meter;
 use crate::admin::manager::Console;
+use crate::admin::{Error, Result};
 
 /// Returns the data of a server as a shard with these slots. Its name starts from `directory`.
 pub(super) fn shard(
@@ -23,7 +24,7 @@ pub(super) fn shard(
     server: &Server,
     slots: Vec<(u16, u16)>,
     warnings: &mut Vec<String>,
-) -> io::Result<Shard> {
+) -> Result<Shard> {
     let path = &server.path;
     let name = path.strip_prefix(directory).unwrap_or(path).to_str();
     let name = name.ok_or_else(|| at(path, "its name is not in UTF-8"))?;
@@ -43,7 +44,7 @@ fn load(
     name: &str,
     conf: &[u8],
     warnings: &mut Vec<String>,
-) -> io::Result<Loaded> {
+) -> Result<Loaded> {
     let mut inputs = Inputs::default();
     let files = match &server.data {
         Data::Log { parts, has_base } => inputs.add_log(parts, *has_base)?,
@@ -52,7 +53,7 @@ fn load(
             journals: journals
                 .iter()
                 .map(|(job, path)| Ok((*job, inputs.add(path)?)))
-                .collect::<io::Result<_>>()?,
+                .collect::<Result<_>>()?,
         },
     };
     let (step, mut dump) = (format!("Loading {name}"), tempfile::tempfile().map_err(no_room)?);
@@ -97,9 +98,9 @@ pub(super) fn dump_of_log(parts: &[PathBuf], has_base: bool) -> Option<File> {
 }
 
 /// Returns a dump of all data of a server.
-pub(super) fn dump_of(console: &mut dyn Console, directory: &Path, server: &Server) -> io::Result<File> {
+pub(super) fn dump_of(console: &mut dyn Console, directory: &Path, server: &Server) -> Result<File> {
     let loaded = shard(console, directory, server, Vec::new(), &mut Vec::new())?.loaded;
-    loaded.map_or_else(|| File::open(&server.path), |it| Ok(it.dump))
+    Ok(loaded.map_or_else(|| File::open(&server.path), |it| Ok(it.dump))?)
 }
 
 /// The files that the loader gets.
@@ -110,13 +111,13 @@ struct Inputs {
 }
 
 impl Inputs {
-    fn add_log(&mut self, parts: &[PathBuf], has_base: bool) -> io::Result<Files> {
-        let parts = parts.iter().map(|part| self.add(part)).collect::<io::Result<_>>()?;
+    fn add_log(&mut self, parts: &[PathBuf], has_base: bool) -> Result<Files> {
+        let parts = parts.iter().map(|part| self.add(part)).collect::<Result<_>>()?;
         Ok(Files::AppendOnly { parts, has_base })
     }
 
     /// Returns the path of a file, or that of a temporary copy if it is compressed.
-    fn add(&mut self, path: &Path) -> io::Result<PathBuf> {
+    fn add(&mut self, path: &Path) -> Result<PathBuf> {
         let mut source = Source::open(path).map_err(|e| at(path, e))?;
         if !source.is_gzip {
             self.bytes += path.metadata()?.len();
@@ -134,7 +135,7 @@ impl Inputs {
     }
 }
 
-fn no_room(error: io::Error) -> io::Error {
+fn no_room(error: io::Error) -> Error {
     at(
         &std::env::temp_dir(),
         format!("a temporary file can't be written: {error}. Set TMPDIR to another directory"),

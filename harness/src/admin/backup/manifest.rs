@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::collections::HashSet;
 use std::fmt;
 use std::fs::File;
-use std::io;
 use std::path::Path;
 
 use serde::de::{DeserializeOwned, IgnoredAny};
@@ -13,7 +12,8 @@ use slotproof_model::{SLOTS, SlotSet};
 
 use super::kinds::or_gzipped;
 use crate::admin::client::limits::MAX_NODES;
-use crate::admin::manager::{failed, set_of};
+use crate::admin::manager::set_of;
+use crate::admin::{Error, Result, failed};
 use crate::input::{MAX_ENTRIES, read_text};
 
 pub(super) const MANIFEST: &str = "backup.json";
@@ -91,13 +91,14 @@ pub(super) fn size(shards: &[Shard]) -> u64 {
 }
 
 /// Returns an error that names a file.
-pub(super) fn at(path: &Path, problem: impl fmt::Display) -> io::Error {
+pub(super) fn at(path: &Path, problem: impl fmt::Display) -> Error {
     failed(format!("{}: {problem}", path.display()))
 }
 
 /// Returns the content of `backup.json`.
-pub(super) fn text(created_unix: u64, shards: Vec<Shard>) -> io::Result<String> {
-    Ok(serde_json::to_string_pretty(&Manifest { version: VERSION, created_unix, shards })? + "\n")
+pub(super) fn text(created_unix: u64, shards: Vec<Shard>) -> Result<String> {
+    Ok(serde_json::to_string_pretty(&Manifest { version: VERSION, created_unix, shards }).map_err(failed)?
+        + "\n")
 }
 
 /// Returns the directory that the names of a backup's files start from. `path` may be a single dump.
@@ -107,7 +108,7 @@ pub(super) fn directory_of(path: &Path) -> &Path {
 
 /// Reads the list in a directory, if there is one, and returns the shards with `wanted` slots. Each slot
 /// is in exactly one shard, and each of their files has its size.
-pub(super) fn read(directory: &Path, wanted: &SlotSet) -> io::Result<Option<Vec<Shard>>> {
+pub(super) fn read(directory: &Path, wanted: &SlotSet) -> Result<Option<Vec<Shard>>> {
     directory.metadata().map_err(|e| at(directory, e))?;
     let name = [MANIFEST, UNFINISHED, OF_CLI].into_iter().find(|name| directory.join(name).is_file());
     let path = directory.join(name.unwrap_or_default());
@@ -140,12 +141,12 @@ pub(super) fn read(directory: &Path, wanted: &SlotSet) -> io::Result<Option<Vec<
     Ok(Some(shards))
 }
 
-fn parse<T: DeserializeOwned>(path: &Path) -> io::Result<T> {
+fn parse<T: DeserializeOwned>(path: &Path) -> Result<T> {
     let text = read_text(path, MAX_BYTES).map_err(|e| at(path, e))?;
     serde_json::from_str(&text).map_err(|e| at(path, format!("it is not the JSON of a backup: {e}")))
 }
 
-fn read_own(path: &Path) -> io::Result<Vec<Shard>> {
+fn read_own(path: &Path) -> Result<Vec<Shard>> {
     #[derive(Deserialize)]
     struct Head {
         version: u64,
@@ -171,7 +172,7 @@ struct CliNode {
     importing: BTreeMap<String, IgnoredAny>,
 }
 
-fn read_of_cli(directory: &Path, path: &Path) -> io::Result<Vec<Shard>> {
+fn read_of_cli(directory: &Path, path: &Path) -> Result<Vec<Shard>> {
     // The name of a file begins with that of the product, and ends with that of its node.
     let mut files: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for entry in std::fs::read_dir(directory)?.take(MAX_ENTRIES) {
@@ -204,7 +205,7 @@ fn read_of_cli(directory: &Path, path: &Path) -> io::Result<Vec<Shard>> {
             [first, last] => Ok((first, last)),
             _ => Err(at(path, format!("a range of {address} has {} numbers", ends.len()))),
         };
-        let slots = node.slots.iter().map(range).collect::<io::Result<_>>()?;
+        let slots = node.slots.iter().map(range).collect::<Result<_>>()?;
         let bytes = directory.join(&file).metadata().map_err(|e| at(&directory.join(&file), e))?.len();
         Ok(Shard::new(file, (node.name, address), slots, bytes))
     };

@@ -4,7 +4,6 @@
 //! shows which, so the operator decides.
 
 use std::collections::HashMap;
-use std::io;
 use std::path::Path;
 
 use slotproof_model::{Slot, SlotSet, key_slot};
@@ -14,6 +13,7 @@ use super::RestoreOptions;
 use super::file::{self, Source, name_hash, visit_items};
 use super::manifest::{self, Shard, at};
 use super::progress::Meter;
+use crate::admin::Result;
 use crate::admin::manager::{Console, counted, set_of};
 
 /// The greatest number of misplaced keys that are looked for.
@@ -30,7 +30,7 @@ pub(super) fn settle(
     (shards, holders): (&mut [Shard], &[usize]),
     (wanted, now_ms): (&SlotSet, i64),
     options: &RestoreOptions,
-) -> io::Result<()> {
+) -> Result<()> {
     let mut strays: HashMap<u64, Stray> = HashMap::new();
     for &holder in holders {
         let (path, own) = (directory.join(&shards[holder].file), shards[holder].slot_set());

@@ -5,7 +5,6 @@
 
 use std::collections::{BTreeSet, HashMap};
 use std::hash::{BuildHasher, RandomState};
-use std::io;
 use std::path::Path;
 
 use slotproof_model::{Slot, SlotSet};
@@ -13,8 +12,9 @@ use slotproof_model::{Slot, SlotSet};
 use super::file;
 use super::manifest::{self, Shard};
 use super::progress::Meter;
-use crate::admin::manager::{Console, failed};
+use crate::admin::manager::Console;
 use crate::admin::readiness::key_name;
+use crate::admin::{Result, failed};
 
 /// The greatest number of keys that are remembered in the search for a key in two files.
 const MAX_COMPARED: usize = 10_000_000;
@@ -29,7 +29,7 @@ pub(super) fn require_distinct_keys(
     shards: &[Shard],
     shared: &SlotSet,
     open: &BTreeSet<Slot>,
-) -> io::Result<()> {
+) -> Result<()> {
     let mut meter = Meter::start(console, "Looking for keys that are in two files", manifest::size(shards));
     let (mut holders, hasher) = (HashMap::new(), RandomState::new());
     for (position, shard) in shards.iter().enumerate() {

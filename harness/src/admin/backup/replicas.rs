@@ -4,7 +4,6 @@
 
 use std::cmp::Ordering;
 use std::hash::RandomState;
-use std::io;
 use std::path::Path;
 
 use slotproof_model::recipe::rebuild::order_of_copies;
@@ -14,6 +13,7 @@ use super::file::{Source, visit_items};
 use super::folders::{Data, Server};
 use super::kinds::{place_of_dump, place_of_log};
 use super::load;
+use crate::admin::Result;
 use crate::admin::manager::{Console, counted};
 use crate::admin::operate::fingerprint::{hash_of, horizon_ms};
 
@@ -86,7 +86,8 @@ fn place(server: &Server) -> Option<(String, u64)> {
 fn are_equal(console: &mut dyn Console, directory: &Path, servers: [&Server; 2]) -> Option<bool> {
     let (horizon_ms, hasher) = (horizon_ms(), RandomState::new());
     let [one, other] = servers.map(|server| {
-        let dump: io::Result<_> = load::dump_of(console, directory, server).and_then(Source::of_file);
+        let dump: Result<_> =
+            load::dump_of(console, directory, server).and_then(|it| Ok(Source::of_file(it)?));
         let mut sum = 0u64;
         visit_items(&mut dump.ok()?, &mut |item| sum = sum.wrapping_add(hash_of(item, horizon_ms, &hasher)))?;
         Some(sum)

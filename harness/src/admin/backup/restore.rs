@@ -2,7 +2,6 @@
 //!
 //! A run stores nothing about itself. The next one goes on if all keys of the cluster are as in the backup.
 
-use std::io;
 use std::path::Path;
 use std::time::Duration;
 
@@ -16,10 +15,11 @@ use super::write::{for_drafts, write};
 use crate::admin::client::{Access, Peer};
 use crate::admin::manager::choose::existing;
 use crate::admin::manager::shell::quote;
-use crate::admin::manager::{Console, Member, Survey, counted, failed};
+use crate::admin::manager::{Console, Member, Survey, counted};
 use crate::admin::observe::Reading;
 use crate::admin::operate::{change, synchronise};
 use crate::admin::readiness::Needs;
+use crate::admin::{Result, failed};
 
 /// How long a replica may make no progress.
 const STALL_TIME: Duration = Duration::from_secs(300);
@@ -58,7 +58,7 @@ pub fn restore(
     access: &Access,
     directory: &Path,
     options: &RestoreOptions,
-) -> io::Result<()> {
+) -> Result<()> {
     let unchanged = |e| failed(format!("nothing was changed: {e}"));
     let only = options.slots.as_deref().map(existing).transpose()?;
     let contents = Contents::check(console, directory, only, options).map_err(unchanged)?;
@@ -121,7 +121,7 @@ fn has_no_other_keys(
     entry: &str,
     contents: &Contents<'_>,
     target: &mut Target,
-) -> io::Result<bool> {
+) -> Result<bool> {
     let is_whole = contents.slots.len() == usize::from(SLOTS);
     let size = |master: &mut Master| match is_whole {
         true => master.peer.count(&["DBSIZE"]),
@@ -173,7 +173,7 @@ fn fill(
     contents: &Contents<'_>,
     target: &mut Target,
     keeps_existing: bool,
-) -> io::Result<Compared> {
+) -> Result<Compared> {
     let evicted = evictions(target)?;
     for master in &mut target.masters {
         for text in master.missing_libraries(contents)? {
@@ -213,6 +213,6 @@ fn fill(
 }
 
 /// Returns how many keys each master has evicted.
-fn evictions(target: &mut Target) -> io::Result<Vec<Option<u64>>> {
+fn evictions(target: &mut Target) -> Result<Vec<Option<u64>>> {
     target.masters.iter_mut().map(|master| Ok(Reading::of_info(&mut master.peer)?.evicted_keys())).collect()
 }

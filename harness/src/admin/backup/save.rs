@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions, TryLockError};
-use std::io::{self, Write};
+use std::io;
+use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -18,9 +19,10 @@ use super::manifest::{self, MANIFEST, OF_CLI, Shard, UNFINISHED, at};
 use super::progress::{Meter, PERIOD};
 use crate::admin::client::{Access, Peer};
 use crate::admin::manager::replicas::{RESCUE, survivors};
-use crate::admin::manager::{Console, Member, Survey, Work, counted, doubt, failed};
+use crate::admin::manager::{Console, Member, Survey, Work, counted};
 use crate::admin::observe::Reading;
 use crate::admin::operate::fingerprint::announce_version;
+use crate::admin::{Error, Result, failed};
 
 /// The number of masters that send their dumps at the same time.
 const AT_ONCE: usize = 16;
@@ -34,7 +36,7 @@ const DUMP_TIMEOUT: Duration = Duration::from_secs(60);
 /// directory has no file of this run then. Also when [`restore`](super::restore) cannot read a value,
 /// such as one of a module. The files stay then, because their own server can load them. They also
 /// stay if a master has restarted, or seems to have lost keys that a replica still has.
-pub fn backup(console: &mut dyn Console, entry: &str, access: &Access, directory: &Path) -> io::Result<()> {
+pub fn backup(console: &mut dyn Console, entry: &str, access: &Access, directory: &Path) -> Result<()> {
     let mut missed = Vec::new();
     let saved = Layout::at_rest(entry, access).and_then(|(mut survey, layout)| {
         let before = survey.readings();
@@ -57,7 +59,7 @@ pub fn backup(console: &mut dyn Console, entry: &str, access: &Access, directory
         )));
     }
     if !missed.is_empty() {
-        return Err(doubt(format!(
+        return Err(Error::Doubt(format!(
             "the backup in {} may lack keys, so keep the earlier ones: {}",
             directory.display(),
             missed.join("; ")
@@ -99,7 +101,7 @@ fn remove_dumps(directory: &Path) -> io::Result<()> {
 }
 
 /// Returns the unfinished manifest, whose lock keeps other runs out. Removes what an interrupted run has left.
-fn claim(directory: &Path) -> io::Result<File> {
+fn claim(directory: &Path) -> Result<File> {
     fs::create_dir_all(directory)?;
     let has = |name| directory.join(name).exists();
     let taken = || failed("it has the files of a backup. Name another directory");
@@ -128,7 +130,7 @@ fn save(
     layout: &Layout,
     directory: &Path,
     mut manifest: &File,
-) -> io::Result<Option<io::Error>> {
+) -> Result<Option<Error>> {
     let created = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let mut masters: Vec<&Member> = survey.masters().filter(|master| !master.slots.is_empty()).collect();
     masters.sort_by_key(|master| master.slots.iter().next());
@@ -140,7 +142,7 @@ fn save(
         let bytes = directory.join(&file).metadata()?.len();
         Ok(Shard::new(file, (node, address), slots, bytes))
     };
-    let mut shards = masters.iter().enumerate().map(shard).collect::<io::Result<Vec<_>>>()?;
+    let mut shards = masters.iter().enumerate().map(shard).collect::<Result<Vec<_>>>()?;
     let unreadable = read_back(console, directory, &mut shards)?;
     let text = manifest::text(created.as_secs(), shards)?;
     manifest.write_all(text.as_bytes()).and_then(|()| manifest.sync_all()).map_err(|e| at(directory, e))?;
@@ -153,7 +155,7 @@ fn receive_all(
     masters: &[&Member],
     access: &Access,
     directory: &Path,
-) -> io::Result<()> {
+) -> Result<()> {
     let all = masters.len();
     console.step(format_args!("Asking {} for their data", counted(all, "master")));
     let access = Access { patience: access.patience.max(DUMP_TIMEOUT), ..access.clone() };
@@ -176,7 +178,7 @@ fn receive_all(
         peer.dump(&mut |piece| {
             received.fetch_add(piece.len() as u64, Ordering::Relaxed);
             error.get().map_or(Ok(()), |_| Err(failed("another transfer has failed")))?;
-            file.write_all(piece).map_err(|e| at(&path, e))
+            Ok(file.write_all(piece).map_err(|e| at(&path, e))?)
         })?;
         done.fetch_add(1, Ordering::Relaxed);
         file.sync_all().map_err(|e| at(&path, e))
@@ -195,7 +197,7 @@ fn receive_all(
                 work();
                 drop(running);
             });
-            spawned.map(drop).unwrap_or_else(|e| drop(error.set(e)));
+            spawned.map(drop).unwrap_or_else(|e| drop(error.set(e.into())));
         }
         while ended.recv_timeout(PERIOD) == Err(mpsc::RecvTimeoutError::Timeout) {
             let (bytes, done) = (received.load(Ordering::Relaxed), done.load(Ordering::Relaxed));
@@ -216,22 +218,18 @@ fn receive_all(
     error.into_inner().map_or(Ok(()), Err)
 }
 
-fn ask_as_replica(peer: &mut Peer) -> io::Result<()> {
+fn ask_as_replica(peer: &mut Peer) -> Result<()> {
     announce_version(peer)?;
     peer.command(&["REPLCONF", "capa", "eof", "rdb-only", "1"])
 }
 
 /// Adds the checksum and the number of keys to each shard. Returns why a whole file cannot be read, if
 /// there is one.
-fn read_back(
-    console: &mut dyn Console,
-    directory: &Path,
-    shards: &mut [Shard],
-) -> io::Result<Option<io::Error>> {
+fn read_back(console: &mut dyn Console, directory: &Path, shards: &mut [Shard]) -> Result<Option<Error>> {
     let (size, mut warnings, mut unreadable) = (manifest::size(shards), Vec::new(), None);
     let mut meter = Meter::start(console, "Checking the checksums", size);
     let sums =
-        shards.iter().map(|it| file::checksum(directory, it, &mut meter)).collect::<io::Result<Vec<_>>>()?;
+        shards.iter().map(|it| file::checksum(directory, it, &mut meter)).collect::<Result<Vec<_>>>()?;
     let mut meter = Meter::start(console, "Reading the keys", size);
     for (shard, (sum, seal)) in shards.iter_mut().zip(sums) {
         if seal == Seal::Wrong {

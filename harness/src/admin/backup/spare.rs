@@ -4,7 +4,6 @@
 //! its name says so, or if its folder is the data directory of one server.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::path::{Path, PathBuf};
 
 use slotproof_model::{SlotSet, key_slot};
@@ -14,6 +13,7 @@ use super::folders::read_conf;
 use super::kinds::{Kind, created_unix, digits, name_of, or_gzipped};
 use super::manifest::at;
 use super::owners::Conf;
+use crate::admin::Result;
 use crate::admin::client::limits::MAX_NODES;
 use crate::admin::manager::set_of;
 
@@ -27,7 +27,7 @@ pub(super) fn leave_out(
     directory: &Path,
     files: &mut Vec<(PathBuf, Kind)>,
     warnings: &mut Vec<String>,
-) -> io::Result<()> {
+) -> Result<()> {
     let data = files.iter().filter(|(_, kind)| *kind != Kind::Other);
     let originals = BTreeSet::from_iter(data.flat_map(|(path, _)| path.ancestors()).map(unpacked));
     let is_copy = |(path, _): &mut (PathBuf, Kind)| {
@@ -77,7 +77,7 @@ fn in_data_directory(
     folder: &Path,
     files: &[(PathBuf, Kind)],
     confs: &BTreeMap<PathBuf, Conf>,
-) -> io::Result<BTreeSet<PathBuf>> {
+) -> Result<BTreeSet<PathBuf>> {
     let [dump, conf, manifest, single] =
         ["dump.rdb", "nodes.conf", "appendonlydir/appendonly.aof.manifest", "appendonly.aof"]
             .map(|name| or_gzipped(folder.join(name)));
@@ -123,7 +123,7 @@ fn in_data_directory(
 
 /// Fails if a dump such as `dump.rdb.1` has slots of the dump whose name it extends. It may be an
 /// old copy.
-fn require_other_shards(files: &[(PathBuf, Kind)]) -> io::Result<()> {
+fn require_other_shards(files: &[(PathBuf, Kind)]) -> Result<()> {
     let dumps = files.iter().filter(|(_, kind)| *kind == Kind::Dump);
     let dumps = BTreeMap::from_iter(dumps.map(|(path, _)| (unpacked(path), path)));
     let mut slots = BTreeMap::new();

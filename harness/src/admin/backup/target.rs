@@ -1,7 +1,6 @@
 //! The cluster that a backup is restored into, and whether it can hold that backup.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::time::Duration;
 
 use slotproof_model::{NodeId, SLOTS, key_slot};
@@ -11,10 +10,11 @@ use super::contents::{Contents, Needs, library_name};
 use super::file::Entry;
 use crate::admin::client::info::{directive, refusal};
 use crate::admin::client::{Access, Peer};
-use crate::admin::manager::{Survey, failed};
+use crate::admin::manager::Survey;
 use crate::admin::observe::Reading;
 use crate::admin::readiness::bytes;
 use crate::admin::resp::Value;
+use crate::admin::{Result, failed};
 
 /// How long a master may take for a batch at least.
 const BATCH_TIMEOUT: Duration = Duration::from_secs(120);
@@ -41,7 +41,7 @@ pub(super) struct Master {
 }
 
 impl Master {
-    pub(super) fn select(&mut self, database: usize) -> io::Result<()> {
+    pub(super) fn select(&mut self, database: usize) -> Result<()> {
         if std::mem::replace(&mut self.database, database) != database {
             self.peer.command(&["SELECT", &database.to_string()])?;
         }
@@ -49,7 +49,7 @@ impl Master {
     }
 
     /// Fails if this number of further bytes would evict the keys of its other slots, or block their writes.
-    fn require_room(&mut self, needed: u64) -> io::Result<()> {
+    fn require_room(&mut self, needed: u64) -> Result<()> {
         // An interrupted run has used a part of the room already.
         let is_begun = !self.peer.keys_in_slots(&self.slots)?.is_empty();
         match Reading::of_info(&mut self.peer)?.memory().filter(|it| it.has_maxmemory && !is_begun) {
@@ -65,7 +65,7 @@ impl Master {
     }
 
     /// Returns its time, which decides what has expired, as Unix time in milliseconds.
-    pub(super) fn now_ms(&mut self) -> io::Result<i64> {
+    pub(super) fn now_ms(&mut self) -> Result<i64> {
         let reply = self.peer.call(&["TIME"])?;
         let number = |at: usize| match &reply {
             Value::Array(parts) => parts.get(at)?.text()?.parse::<i64>().ok(),
@@ -78,7 +78,7 @@ impl Master {
     }
 
     /// Returns the libraries of the backup that it lacks. Another library with one of their names is an error.
-    pub(super) fn missing_libraries<'c>(&mut self, contents: &'c Contents<'_>) -> io::Result<Vec<&'c [u8]>> {
+    pub(super) fn missing_libraries<'c>(&mut self, contents: &'c Contents<'_>) -> Result<Vec<&'c [u8]>> {
         let mut missing: BTreeMap<_, _> =
             contents.libraries.iter().map(|(name, text)| (&name[..], &text[..])).collect();
         if !missing.is_empty() {
@@ -101,7 +101,7 @@ impl Master {
 
 impl Target {
     /// Connects to the masters of the slots that are restored, and checks that all nodes can hold their part of the backup.
-    pub(super) fn open(survey: &mut Survey, contents: &Contents<'_>) -> io::Result<Self> {
+    pub(super) fn open(survey: &mut Survey, contents: &Contents<'_>) -> Result<Self> {
         let access = Access { patience: survey.access.patience.max(BATCH_TIMEOUT), ..survey.access.clone() };
         let (mut it, mut shares) =
             (Self { masters: Vec::new(), owners: vec![None; SLOTS.into()] }, BTreeMap::new());
@@ -169,8 +169,8 @@ impl Target {
         &mut self,
         database: usize,
         batch: &[Entry],
-        mut work: impl FnMut(&mut Master, &[&Entry]) -> io::Result<()>,
-    ) -> io::Result<usize> {
+        mut work: impl FnMut(&mut Master, &[&Entry]) -> Result<()>,
+    ) -> Result<usize> {
         let (mut shares, mut expired) = (BTreeMap::<usize, Vec<&Entry>>::new(), batch.len());
         for entry in batch {
             let owner =
@@ -191,10 +191,7 @@ impl Target {
     }
 
     /// Calls `count` for each database with keys at each master, and returns the sum.
-    pub(super) fn sum(
-        &mut self,
-        mut count: impl FnMut(&mut Master) -> io::Result<usize>,
-    ) -> io::Result<usize> {
+    pub(super) fn sum(&mut self, mut count: impl FnMut(&mut Master) -> Result<usize>) -> Result<usize> {
         let mut sum = 0usize;
         for master in &mut self.masters {
             for database in master.peer.used_databases()? {
@@ -207,7 +204,7 @@ impl Target {
 }
 
 /// Checks a master or a replica whose keys have `share` bytes in the files.
-fn can_hold(node: &mut Peer, needs: &Needs, share: u64) -> io::Result<()> {
+fn can_hold(node: &mut Peer, needs: &Needs, share: u64) -> Result<()> {
     let address = node.address();
     if let database @ 1.. = needs.last_database {
         if let reply @ Value::Error(_) = node.call(&["SELECT", &database.to_string()])? {

@@ -3,8 +3,6 @@
 //! A small key is one RESTORE with a payload of Redis 7.0, which all servers read. Any other key is built
 //! under the name of a draft, and is renamed at the end.
 
-use std::io;
-
 use slotproof_node::data::{EncodingLimits, ValueRef};
 use slotproof_node::persistence::aof::AofReader;
 use slotproof_node::persistence::requests_for_key;
@@ -13,8 +11,8 @@ use slotproof_node::rdb;
 use super::file::Entry;
 use super::target::Master;
 use crate::admin::client::Peer;
-use crate::admin::manager::failed;
 use crate::admin::resp::Value;
+use crate::admin::{Result, failed};
 
 /// A larger value is sent in parts, because RESTORE would block its node. No `proto-max-bulk-len` is lower.
 const MAX_PAYLOAD: usize = 1 << 20;
@@ -29,14 +27,14 @@ struct Pipeline<'p> {
 }
 
 impl Pipeline<'_> {
-    fn add<'w>(&mut self, words: impl IntoIterator<Item = &'w [u8]>) -> io::Result<()> {
+    fn add<'w>(&mut self, words: impl IntoIterator<Item = &'w [u8]>) -> Result<()> {
         let words: Vec<Vec<u8>> = words.into_iter().map(<[u8]>::to_vec).collect();
         self.bytes += words.iter().map(Vec::len).sum::<usize>();
         self.requests.push(words);
         if self.bytes >= PIPELINE_BYTES { self.send() } else { Ok(()) }
     }
 
-    fn send(&mut self) -> io::Result<()> {
+    fn send(&mut self) -> Result<()> {
         /// The key is there already, or its draft has expired. The comparison at the end judges both.
         const HARMLESS: [&str; 2] = ["BUSYKEY", "ERR no such key"];
         let requests = std::mem::take(&mut self.requests);
@@ -52,7 +50,7 @@ impl Pipeline<'_> {
 }
 
 /// Writes those of the keys that the master does not have.
-pub(super) fn write(master: &mut Master, entries: &[&Entry]) -> io::Result<()> {
+pub(super) fn write(master: &mut Master, entries: &[&Entry]) -> Result<()> {
     let mut pipeline = Pipeline { peer: &mut master.peer, requests: Vec::new(), bytes: 0 };
     for entry in entries {
         // No request creates a pending entry that is deleted from its stream.
@@ -80,7 +78,7 @@ pub(super) fn write(master: &mut Master, entries: &[&Entry]) -> io::Result<()> {
 }
 
 /// Sends EXISTS or UNLINK for each draft that an interrupted run may have left. Returns their number.
-pub(super) fn for_drafts(master: &mut Master, command: &str) -> io::Result<usize> {
+pub(super) fn for_drafts(master: &mut Master, command: &str) -> Result<usize> {
     let requests: Vec<Vec<&str>> = master.drafts.values().map(|name| vec![command, name]).collect();
     let replies = master.peer.call_all(&requests)?;
     let count = |reply: &Value| match reply {

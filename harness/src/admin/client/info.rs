@@ -2,13 +2,13 @@
 //! so that no caller takes "unknown" for "no".
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::time::Duration;
 
 use slotproof_model::rules::{Product, Version, parse_version};
 
 use super::limits::MAX_FIELDS;
 use super::{Peer, short};
+use crate::admin::Result;
 use crate::admin::resp::{Value, info_fields};
 
 /// The node timeout that limits a wait if the node does not report its own.
@@ -33,7 +33,7 @@ impl Info {
     ///
     /// # Errors
     /// When the connection fails.
-    pub(crate) fn ask(peer: &mut Peer, words: &[&str]) -> io::Result<Told<Self>> {
+    pub(crate) fn ask(peer: &mut Peer, words: &[&str]) -> Result<Told<Self>> {
         let reply = peer.call(words)?;
         Ok(Self::of(&reply).map_err(|why| format!("{}: {why}", words.join(" "))))
     }
@@ -126,7 +126,7 @@ impl Info {
 
 impl Peer {
     /// Sends INFO for a caller that cannot go on without it, so a refusal is an error.
-    pub(crate) fn required_info(&mut self, sections: &[&str]) -> io::Result<Info> {
+    pub(crate) fn required_info(&mut self, sections: &[&str]) -> Result<Info> {
         let words = Info::request(sections);
         match self.call(&words)? {
             reply @ Value::Error(_) => Err(self.unexpected(&words, &reply)),
@@ -135,7 +135,7 @@ impl Peer {
     }
 
     /// Returns the value of a directive, or `None` if it is unknown because the node does not report it.
-    pub(crate) fn directive(&mut self, name: &str) -> io::Result<Option<String>> {
+    pub(crate) fn directive(&mut self, name: &str) -> Result<Option<String>> {
         Ok(directive(self, name)?.ok())
     }
 
@@ -167,7 +167,7 @@ pub(crate) fn version<'a>(field: impl Fn(&str) -> Option<&'a str>) -> Option<(Pr
 ///
 /// # Errors
 /// When the connection fails.
-pub(crate) fn directive(peer: &mut Peer, name: &str) -> io::Result<Told<String>> {
+pub(crate) fn directive(peer: &mut Peer, name: &str) -> Result<Told<String>> {
     let value = match peer.call(&["CONFIG", "GET", name])? {
         Value::Array(pair) => pair.get(1).and_then(Value::text).ok_or_else(|| "no such directive".into()),
         other => Err(refusal(&other)),

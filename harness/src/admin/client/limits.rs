@@ -5,6 +5,7 @@ use slotproof_model::SLOTS;
 
 use super::info::Info;
 use super::session::is_command;
+use crate::admin::Result;
 use crate::admin::resp::MAX_REPLY;
 
 /// The greatest number of nodes in one reply to CLUSTER NODES, and in all replies together.

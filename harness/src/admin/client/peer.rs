@@ -17,11 +17,10 @@ use super::session::{Session, is_repeatable};
 use super::words::{beginning_of, shown};
 use super::{Access, short};
 use crate::admin::resp::{Connection, IN_DOUBT, SILENCE, Value, parse_address};
+use crate::admin::{Error, Result, failed};
 
 /// How long an open connection shows that its server runs. A machine that loses power closes none.
 const SIGN_OF_LIFE: Duration = Duration::from_secs(1);
-/// The kind of error for a connection that the other side has closed. The node may be healthy.
-pub(crate) const CLOSED: io::ErrorKind = io::ErrorKind::ConnectionAborted;
 
 /// Where the knowledge about a node comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,7 +57,7 @@ pub struct Peer {
 
 impl Peer {
     /// Like [`Self::open`], for an address `host:port`.
-    pub(crate) fn at(address: &str, access: &Access) -> io::Result<Self> {
+    pub(crate) fn at(address: &str, access: &Access) -> Result<Self> {
         let (host, port) = parse_address(address)?;
         Self::open(host, port, access)
     }
@@ -67,7 +66,7 @@ impl Peer {
     ///
     /// # Errors
     /// When the connection or the login fails.
-    pub fn open(host: &str, port: u16, access: &Access) -> io::Result<Self> {
+    pub fn open(host: &str, port: u16, access: &Access) -> Result<Self> {
         let mut peer = Self { access: access.clone(), ..Self::unconnected(host, port, Origin::Live) };
         peer.connection()?;
         Ok(peer)
@@ -103,7 +102,7 @@ impl Peer {
     ///
     /// # Errors
     /// When there is no connection any more.
-    pub(crate) fn ip(&mut self) -> io::Result<String> {
+    pub(crate) fn ip(&mut self) -> Result<String> {
         self.reopen_if_closed().map_err(|e| self.fail("its address", e))?;
         let peer = self.connection()?.peer();
         peer.map(|p| p.ip().to_string()).map_err(|e| self.wrong("its address", &e))
@@ -113,7 +112,7 @@ impl Peer {
     ///
     /// # Errors
     /// When the node does not name its address, and the connection is lost.
-    pub(crate) fn for_nodes(&mut self) -> io::Result<(String, u16)> {
+    pub(crate) fn for_nodes(&mut self) -> Result<(String, u16)> {
         match &self.known_as {
             Some(known) => Ok(known.clone()),
             None => Ok((self.ip()?, self.port)),
@@ -129,16 +128,16 @@ impl Peer {
     ///
     /// # Errors
     /// When the connection fails, or the reply is invalid.
-    pub fn call<A: AsRef<[u8]>>(&mut self, words: &[A]) -> io::Result<Value> {
+    pub fn call<A: AsRef<[u8]>>(&mut self, words: &[A]) -> Result<Value> {
         Ok(self.exchange(&[words])?.pop().unwrap_or(Value::Nil))
     }
 
     /// Sends requests in one pipeline, and returns their replies.
-    pub(crate) fn call_all<A: AsRef<[u8]>>(&mut self, requests: &[Vec<A>]) -> io::Result<Vec<Value>> {
+    pub(crate) fn call_all<A: AsRef<[u8]>>(&mut self, requests: &[Vec<A>]) -> Result<Vec<Value>> {
         self.exchange(&Vec::from_iter(requests.iter().map(Vec::as_slice)))
     }
 
-    fn exchange<A: AsRef<[u8]>>(&mut self, requests: &[&[A]]) -> io::Result<Vec<Value>> {
+    fn exchange<A: AsRef<[u8]>>(&mut self, requests: &[&[A]]) -> Result<Vec<Value>> {
         self.connection()?;
         let replies = self.take_ahead(requests).and_then(|taken| match taken {
             Some(reply) => Ok(vec![reply]),
@@ -146,7 +145,7 @@ impl Peer {
         });
         // Callers take an error reply for a refusal, so this one counts as a lost reply.
         let doubt = replies.iter().flatten().find_map(|reply| match reply {
-            Value::Error(text) if text.starts_with(IN_DOUBT) => Some(io::Error::other(text.clone())),
+            Value::Error(text) if text.starts_with(IN_DOUBT) => Some(failed(text.clone())),
             _ => None,
         });
         doubt.map_or(replies, Err).map_err(|e| {
@@ -175,13 +174,13 @@ impl Peer {
     }
 
     /// Reads the replies that are outstanding, and returns the one to this request if it was sent ahead.
-    fn take_ahead<A: AsRef<[u8]>>(&mut self, requests: &[&[A]]) -> io::Result<Option<Value>> {
+    fn take_ahead<A: AsRef<[u8]>>(&mut self, requests: &[&[A]]) -> Result<Option<Value>> {
         let changes = || !requests.iter().all(|words| is_repeatable(words));
         let only = if let [words] = requests { Some(*words) } else { None };
         if let Some(connection) = self.connection.as_mut().filter(|_| self.ahead.is_waiting()) {
             let was_sent = only.is_some_and(|words| self.ahead.awaits(words));
             match self.ahead.read(connection, &mut self.session).map_err(clarify) {
-                Err(e) if e.kind() == CLOSED && !(was_sent && changes()) => self.reopen()?,
+                Err(Error::Closed(_)) if !(was_sent && changes()) => self.reopen()?,
                 read => read?,
             }
         }
@@ -192,10 +191,10 @@ impl Peer {
         Ok(reply)
     }
 
-    fn send_now<A: AsRef<[u8]>>(&mut self, requests: &[&[A]]) -> io::Result<Vec<Value>> {
+    fn send_now<A: AsRef<[u8]>>(&mut self, requests: &[&[A]]) -> Result<Vec<Value>> {
         self.reopen_if_closed()?;
         match self.send_once(requests) {
-            Err(e) if e.kind() == CLOSED && requests.iter().all(|words| is_repeatable(words)) => {
+            Err(Error::Closed(_)) if requests.iter().all(|words| is_repeatable(words)) => {
                 self.reopen()?;
                 self.send_once(requests)
             }
@@ -214,7 +213,7 @@ impl Peer {
         number.and_then(|text| std::str::from_utf8(text).ok()?.parse().ok()).unwrap_or(0)
     }
 
-    pub(crate) fn select(&mut self, database: u32) -> io::Result<()> {
+    pub(crate) fn select(&mut self, database: u32) -> Result<()> {
         if database == self.database() {
             return Ok(());
         }
@@ -230,7 +229,7 @@ impl Peer {
         }
     }
 
-    fn send_once<A: AsRef<[u8]>>(&mut self, requests: &[&[A]]) -> io::Result<Vec<Value>> {
+    fn send_once<A: AsRef<[u8]>>(&mut self, requests: &[&[A]]) -> Result<Vec<Value>> {
         let connection = self.connection()?;
         requests.iter().for_each(|words| connection.push(words));
         let limits = requests.iter().map(|words| of_reply(words));
@@ -239,24 +238,24 @@ impl Peer {
         Ok(replies)
     }
 
-    fn reopen_if_closed(&mut self) -> io::Result<()> {
+    fn reopen_if_closed(&mut self) -> Result<()> {
         if self.connection.as_mut().is_some_and(Connection::is_closed) { self.reopen() } else { Ok(()) }
     }
 
     /// Replaces a closed connection, if that makes no difference to the caller.
-    fn reopen(&mut self) -> io::Result<()> {
+    fn reopen(&mut self) -> Result<()> {
         let old = self.end_session();
         if !old.is_replaceable() {
-            return Err(io::ErrorKind::UnexpectedEof.into());
+            return Err(ended());
         }
-        self.connection().map_err(|e| io::Error::new(e.kind(), format!("the connection ended ({e})")))?;
+        self.connection().map_err(|e| e.reworded(|why| format!("the connection ended ({why})")))?;
         if old.last_reply.is_none() {
             return Ok(());
         }
         // The caller acts on earlier replies. After a restart, a copy that they showed may be gone.
         let info = self.send_once(&[&Info::request(&["server"])])?;
         match info.iter().filter_map(Value::text).any(|info| old.suggests_restart(&info)) {
-            true => Err(io::Error::new(CLOSED, "the connection ended, and the node has just started")),
+            true => Err(Error::Closed("the connection ended, and the node has just started".into())),
             false => Ok(()),
         }
     }
@@ -275,15 +274,25 @@ impl Peer {
     }
 
     /// Drops a connection that has failed, and returns the error for this request.
-    fn fail(&mut self, request: &str, error: io::Error) -> io::Error {
+    fn fail(&mut self, request: &str, error: Error) -> Error {
         self.disconnect();
-        let error = clarify(error);
-        io::Error::new(error.kind(), self.wrong(request, &error))
+        let error = match error {
+            // A new connection has got this reply to its login, which callers must not take for theirs.
+            Error::Reply(text, _) => Error::Failed(text),
+            Error::Io(text, kind) => clarify(io::Error::new(kind, text)),
+            other => other,
+        };
+        self.about(request, error)
+    }
+
+    /// Adds the node's address and the request to an error.
+    pub(crate) fn about(&self, request: &str, error: Error) -> Error {
+        error.reworded(|text| format!("{}: {request}: {text}", self.address()))
     }
 
     /// Returns the name of the node's present process, if INFO shows it. While the connection is in
     /// use, this needs no request.
-    pub(crate) fn run_id(&mut self) -> io::Result<Option<String>> {
+    pub(crate) fn run_id(&mut self) -> Result<Option<String>> {
         let is_fresh = self.session.last_reply.is_some_and(|last| last.elapsed() < SIGN_OF_LIFE);
         // Unread replies would hide that the connection has ended.
         if !is_fresh
@@ -302,7 +311,7 @@ impl Peer {
     }
 
     /// Like [`Self::call`], for a request that may take longer than others by this duration.
-    pub(crate) fn call_slow<A: AsRef<[u8]>>(&mut self, words: &[A], longer: Duration) -> io::Result<Value> {
+    pub(crate) fn call_slow<A: AsRef<[u8]>>(&mut self, words: &[A], longer: Duration) -> Result<Value> {
         self.slowly(longer, |peer| peer.call(words))
     }
 
@@ -310,8 +319,8 @@ impl Peer {
     pub(crate) fn slowly<T>(
         &mut self,
         longer: Duration,
-        ask: impl FnOnce(&mut Self) -> io::Result<T>,
-    ) -> io::Result<T> {
+        ask: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<T> {
         self.connection()?;
         self.within(self.access.patience.saturating_add(longer), ask)
     }
@@ -321,29 +330,30 @@ impl Peer {
     pub(crate) fn within<T>(
         &mut self,
         limit: Duration,
-        ask: impl FnOnce(&mut Self) -> io::Result<T>,
-    ) -> io::Result<T> {
-        self.connection.as_ref().ok_or(io::ErrorKind::NotConnected)?.set_patience(limit)?;
+        ask: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<T> {
+        self.connection.as_ref().ok_or_else(not_connected)?.set_patience(limit)?;
         // A connection that is reopened meanwhile gets the limit too.
         let usual = std::mem::replace(&mut self.access.patience, limit);
         let reply = ask(self);
         self.access.patience = usual;
-        self.connection.as_ref().map_or(Ok(()), |it| it.set_patience(self.access.patience)).and(reply)
+        self.connection.as_ref().map_or(Ok(()), |it| it.set_patience(self.access.patience))?;
+        reply
     }
 
     /// Reads the next message of a subscription.
-    pub(crate) fn next_message(&mut self) -> io::Result<Value> {
-        self.connection()?.read().map_err(|e| self.fail("SUBSCRIBE", e))
+    pub(crate) fn next_message(&mut self) -> Result<Value> {
+        self.connection()?.read().map_err(|e| self.fail("SUBSCRIBE", clarify(e)))
     }
 
     /// Sends SYNC, and passes the pieces of the dump to `take`.
-    pub(crate) fn dump(mut self, take: &mut dyn FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> {
-        let connection = self.connection.take().ok_or(io::ErrorKind::NotConnected)?;
+    pub(crate) fn dump(mut self, take: &mut dyn FnMut(&[u8]) -> io::Result<()>) -> Result<()> {
+        let connection = self.connection.take().ok_or_else(not_connected)?;
         connection.dump(take).map_err(|e| self.wrong("SYNC", &clarify(e)))
     }
 
     /// Sends a request after ASKING, and returns its reply.
-    pub(crate) fn call_asking<A: AsRef<[u8]>>(&mut self, words: &[A]) -> io::Result<Value> {
+    pub(crate) fn call_asking<A: AsRef<[u8]>>(&mut self, words: &[A]) -> Result<Value> {
         let words = Vec::from_iter(words.iter().map(AsRef::as_ref));
         let mut replies = self.exchange(&[&[&b"ASKING"[..]], &words])?;
         match replies.first() {
@@ -357,7 +367,7 @@ impl Peer {
     ///
     /// # Errors
     /// When the answer is a different one.
-    pub fn command<A: AsRef<[u8]>>(&mut self, words: &[A]) -> io::Result<()> {
+    pub fn command<A: AsRef<[u8]>>(&mut self, words: &[A]) -> Result<()> {
         let reply = self.call(words)?;
         self.is_ok(words, &reply)
     }
@@ -366,7 +376,7 @@ impl Peer {
     ///
     /// # Errors
     /// The reply, if it is another one.
-    pub(crate) fn is_ok<A: AsRef<[u8]>>(&self, words: &[A], reply: &Value) -> io::Result<()> {
+    pub(crate) fn is_ok<A: AsRef<[u8]>>(&self, words: &[A], reply: &Value) -> Result<()> {
         match reply {
             Value::Status(s) if s == "OK" => Ok(()),
             other => Err(self.unexpected(words, other)),
@@ -377,7 +387,7 @@ impl Peer {
     ///
     /// # Errors
     /// When the answer is a different one.
-    pub fn text<A: AsRef<[u8]>>(&mut self, words: &[A]) -> io::Result<String> {
+    pub fn text<A: AsRef<[u8]>>(&mut self, words: &[A]) -> Result<String> {
         let reply = self.call(words)?;
         reply.text().ok_or_else(|| self.unexpected(words, &reply))
     }
@@ -387,7 +397,7 @@ impl Peer {
     ///
     /// # Errors
     /// When the answer is a different one.
-    pub fn count<A: AsRef<[u8]>>(&mut self, words: &[A]) -> io::Result<usize> {
+    pub fn count<A: AsRef<[u8]>>(&mut self, words: &[A]) -> Result<usize> {
         let reply = self.call(words)?;
         match reply {
             Value::Int(n) if n >= 0 => Ok(usize::try_from(n).unwrap_or(usize::MAX)),
@@ -396,13 +406,10 @@ impl Peer {
     }
 
     /// Returns an error about a reply that is an error or has the wrong form.
-    pub(crate) fn unexpected<A: AsRef<[u8]>>(&self, words: &[A], reply: &Value) -> io::Error {
+    pub(crate) fn unexpected<A: AsRef<[u8]>>(&self, words: &[A], reply: &Value) -> Error {
         let request = shown(words);
         match reply {
-            Value::Error(reply) => {
-                let message = self.wrong(&request, reply).to_string();
-                io::Error::other(Refused { message, reply: reply.clone() })
-            }
+            Value::Error(reply) => self.about(&request, Error::Reply(reply.clone(), reply.clone())),
             other => {
                 let said = format!("an answer that makes no sense: {}", short(&beginning_of(other)));
                 self.wrong(&request, &said)
@@ -411,8 +418,8 @@ impl Peer {
     }
 
     /// Returns an error that names the node's address and the request.
-    pub(crate) fn wrong(&self, what: &str, problem: &dyn fmt::Display) -> io::Error {
-        io::Error::other(format!("{}: {what}: {problem}", self.address()))
+    pub(crate) fn wrong(&self, what: &str, problem: &dyn fmt::Display) -> Error {
+        self.about(what, failed(problem))
     }
 
     /// Whether the connection can still be used, because the last reply was read completely.
@@ -421,11 +428,11 @@ impl Peer {
     }
 
     /// Whether this tool speaks TLS to the node.
-    pub(crate) fn has_tls(&mut self) -> io::Result<bool> {
+    pub(crate) fn has_tls(&mut self) -> Result<bool> {
         Ok(self.connection()?.has_tls())
     }
 
-    fn connection(&mut self) -> io::Result<&mut Connection> {
+    fn connection(&mut self) -> Result<&mut Connection> {
         if self.origin != Origin::Live {
             return Err(self.wrong("not asked", &"it is known only from a saved text"));
         }
@@ -435,21 +442,22 @@ impl Peer {
                     self.wrong("not asked", &"the connection has ended, and a new one would lack its state")
                 );
             }
-            self.connection =
-                Some(self.dial().or_else(|e| if e.kind() == CLOSED { self.dial() } else { Err(e) })?);
+            self.connection = Some(
+                self.dial().or_else(|e| if matches!(e, Error::Closed(_)) { self.dial() } else { Err(e) })?,
+            );
         }
-        self.connection.as_mut().ok_or_else(|| io::Error::from(io::ErrorKind::NotConnected))
+        self.connection.as_mut().ok_or_else(not_connected)
     }
 
     /// Connects, logs in, and repeats the settings of the last connection.
-    fn dial(&self) -> io::Result<Connection> {
+    fn dial(&self) -> Result<Connection> {
         let address = self.address();
         let target =
             if self.host.contains(':') { format!("[{}]:{}", self.host, self.port) } else { address.clone() };
         let mut connection = self
             .access
             .connect(&target)
-            .map_err(|e| io::Error::new(e.kind(), format!("{address}: cannot connect: {e}")))?;
+            .map_err(|e| Error::Io(format!("{address}: cannot connect: {e}"), e.kind()))?;
         if self.access.patience > SILENCE && self.access.lookout.of(&address).is_some() {
             connection.look_out(self.access.lookout.question(address), self.access.patience)?;
         }
@@ -459,45 +467,32 @@ impl Peer {
             connection.push(words);
             let reply =
                 connection.flush().and_then(|()| connection.read_within(of_reply(words))).map_err(clarify);
-            self.is_ok(name, &reply.map_err(|e| io::Error::new(e.kind(), self.wrong(&shown(name), &e)))?)?;
+            self.is_ok(name, &reply.map_err(|e| self.about(&shown(name), e))?)?;
         }
         Ok(connection)
     }
 }
 
-/// An error about the error reply of a node. It keeps the reply for [`error_reply`].
-#[derive(Debug)]
-struct Refused {
-    message: String,
-    reply: String,
-}
-
-impl fmt::Display for Refused {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.message)
-    }
-}
-
-impl std::error::Error for Refused {}
-
-/// Returns the error reply of a node that caused this error, if there is one. An error that was
-/// made from the message of another one has lost it.
-pub(crate) fn error_reply(error: &io::Error) -> Option<&str> {
-    error.get_ref()?.downcast_ref::<Refused>().map(|refused| refused.reply.as_str())
-}
-
 /// Gives errors of the connection a clear message. At a timeout, the system only reports that the
 /// operation would block.
-fn clarify(e: io::Error) -> io::Error {
+fn clarify(e: io::Error) -> Error {
+    use io::ErrorKind::{
+        BrokenPipe, ConnectionAborted, ConnectionReset, TimedOut, UnexpectedEof, WouldBlock,
+    };
     match e.kind() {
-        io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => {
-            io::Error::new(io::ErrorKind::TimedOut, "no reply in time")
-        }
-        io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe => {
-            io::Error::new(CLOSED, "the connection ended before the reply")
-        }
-        _ => e,
+        WouldBlock | TimedOut => Error::Io("no reply in time".into(), TimedOut),
+        UnexpectedEof | ConnectionReset | BrokenPipe => ended(),
+        ConnectionAborted => Error::Closed(e.to_string()),
+        _ => e.into(),
     }
+}
+
+fn not_connected() -> Error {
+    io::Error::from(io::ErrorKind::NotConnected).into()
+}
+
+fn ended() -> Error {
+    Error::Closed("the connection ended before the reply".into())
 }
 
 #[cfg(test)]
@@ -505,14 +500,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_short_limit_holds_at_a_silent_node() -> io::Result<()> {
+    fn a_short_limit_holds_at_a_silent_node() -> Result<()> {
         let silent = std::net::TcpListener::bind("127.0.0.1:0")?;
         let endless = Access { patience: Duration::from_secs(86_400), ..Access::default() };
         let mut peer = Peer::open("127.0.0.1", silent.local_addr()?.port(), &endless)?;
         let mut ping =
             || peer.within(Duration::from_millis(1), |it| it.call(&["PING"])).expect_err("no reply");
         assert!(ping().to_string().ends_with("no reply in time"));
-        assert_eq!(ping().kind(), io::ErrorKind::NotConnected);
+        assert!(matches!(ping(), Error::Io(_, io::ErrorKind::NotConnected)));
         Ok(())
     }
 
@@ -521,8 +516,9 @@ mod tests {
         let peer = Peer::unconnected("10.0.0.1", 7000, Origin::Live);
         let error = peer.unexpected(&["DUMP", "a: LOADING b"], &Value::Error("ERR unknown".into()));
         assert_eq!(error.to_string(), "10.0.0.1:7000: DUMP a: LOADING b: ERR unknown");
-        assert_eq!(error_reply(&error), Some("ERR unknown"));
-        assert_eq!(error_reply(&peer.unexpected(&["DUMP"], &Value::Int(1))), None);
-        assert_eq!(error_reply(&peer.wrong("DUMP", &"ERR unknown")), None);
+        assert_eq!(error.reply(), Some("ERR unknown"));
+        assert_eq!(error.and_line("more").reply(), Some("ERR unknown"));
+        assert_eq!(peer.unexpected(&["DUMP"], &Value::Int(1)).reply(), None);
+        assert_eq!(peer.wrong("DUMP", &"ERR unknown").reply(), None);
     }
 }

@@ -7,13 +7,12 @@
 //! chain. In a circle it looks for that master without end, in DBSIZE, SCAN and COUNTKEYSINSLOT. Such a
 //! replica has no master with slots, so the tool takes all its keys for hidden and does not ask.
 
-use std::io;
-
 use slotproof_model::nodes_conf::Loaded;
 use slotproof_model::{Saved, nodes_conf};
 
 use super::Peer;
 use super::limits::check_view;
+use crate::admin::Result;
 use crate::admin::resp::info_field;
 
 /// Whether the masters of a node lead into a circle, in its own view.
@@ -28,7 +27,7 @@ impl Peer {
     ///
     /// # Errors
     /// When the reply is not a valid text of this kind, or is too large.
-    pub(crate) fn view(&mut self) -> io::Result<Loaded> {
+    pub(crate) fn view(&mut self) -> Result<Loaded> {
         let words = ["CLUSTER", "NODES"];
         let text = self.text(&words)?;
         check_view(&text).map_err(|e| self.wrong("CLUSTER NODES", &e))?;
@@ -43,7 +42,7 @@ impl Peer {
     ///
     /// # Errors
     /// When the reply has no such fields.
-    pub(crate) fn epochs(&mut self) -> io::Result<[u64; 2]> {
+    pub(crate) fn epochs(&mut self) -> Result<[u64; 2]> {
         let text = self.text(&["CLUSTER", "INFO"])?;
         let field = |name: &str| {
             let value = info_field(&text, name).and_then(|v| v.parse().ok());
@@ -54,7 +53,7 @@ impl Peer {
 
     /// Notes from the node's view whether it may be asked about its keys. A node in a circle that refuses
     /// INFO may be such a server, so that is an error.
-    fn note_circle(&mut self, view: &Saved) -> io::Result<()> {
+    fn note_circle(&mut self, view: &Saved) -> Result<()> {
         self.shows_no_keys = leads_into_circle(view) && self.required_info(&[])?.hides_keys();
         Ok(())
     }

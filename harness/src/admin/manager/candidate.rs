@@ -1,12 +1,11 @@
 //! Finds out from outside what would keep a replica from replacing its master.
 
-use std::io;
-
 use slotproof_model::{Flags, NodeId, Validity};
 
 use super::masterless::is_empty_target;
 use super::shell::quote;
 use super::survey::{Member, Survey};
+use crate::admin::Result;
 use crate::admin::client::Peer;
 use crate::admin::client::info::{Told, directive};
 use crate::admin::observe::Reading;
@@ -45,14 +44,14 @@ impl Candidate {
     ///
     /// # Errors
     /// When the connection fails.
-    pub(crate) fn ask(peer: &mut Peer) -> io::Result<Self> {
+    pub(crate) fn ask(peer: &mut Peer) -> Result<Self> {
         let reading = Reading::take_sections(peer, &[])?;
         let reading = if reading.is_slotproof() { Reading::take(peer)? } else { reading };
         Self::with(peer, &reading)
     }
 
     /// Like [`Self::ask`], with the replica's reading.
-    pub(crate) fn with(peer: &mut Peer, reading: &Reading) -> io::Result<Self> {
+    pub(crate) fn with(peer: &mut Peer, reading: &Reading) -> Result<Self> {
         let mut it = Self {
             unapplied: reading
                 .unapplied_write()
@@ -104,7 +103,7 @@ impl Candidate {
     }
 }
 
-fn validity(peer: &mut Peer) -> io::Result<Told<Validity>> {
+fn validity(peer: &mut Peer) -> Result<Told<Validity>> {
     let mut values = [0u64; 3];
     let names = ["cluster-replica-validity-factor", "cluster-node-timeout", "repl-ping-replica-period"];
     for (value, name) in values.iter_mut().zip(names) {

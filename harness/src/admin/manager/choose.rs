@@ -1,13 +1,13 @@
 //! Decides which slots `reshard` and `rebalance` move. No node is contacted here.
 
 use std::collections::BTreeMap;
-use std::io;
 
 use slotproof_model::{NodeId, SLOTS, SlotSet};
 
+use super::Move;
 use super::plan::{Transfer, balance, portions, take_lowest};
 use super::survey::{Member, Survey, set_of};
-use super::{Move, failed};
+use crate::admin::{Result, failed};
 
 /// The slots to move. A missing part is asked for.
 #[derive(Clone, Debug, Default)]
@@ -38,7 +38,7 @@ impl Reshard {
     ///
     /// # Errors
     /// When something is missing, or a node is no master.
-    pub(crate) fn moves(&self, survey: &Survey) -> io::Result<Vec<Move>> {
+    pub(crate) fn moves(&self, survey: &Survey) -> Result<Vec<Move>> {
         let (Some(from), Some(to), Some(slots)) = (&self.from, &self.to, self.slots) else {
             return Err(failed("--from, --to and --slots say what is to move"));
         };
@@ -50,7 +50,7 @@ impl Reshard {
 }
 
 /// Checks that this number of slots can be moved.
-pub(crate) fn number(slots: usize) -> io::Result<usize> {
+pub(crate) fn number(slots: usize) -> Result<usize> {
     if slots == 0 || slots > usize::from(SLOTS) {
         return Err(failed(format!("cannot move {slots} slots: choose a number from 1 to {SLOTS}")));
     }
@@ -73,7 +73,7 @@ pub(crate) fn all_sources(survey: &Survey, to: NodeId) -> Vec<NodeId> {
 }
 
 /// Returns the sources from a list with commas between the names, or from `all`.
-pub(crate) fn sources(survey: &Survey, given: &str, to: NodeId) -> io::Result<Vec<NodeId>> {
+pub(crate) fn sources(survey: &Survey, given: &str, to: NodeId) -> Result<Vec<NodeId>> {
     let mut chosen: Vec<NodeId> = Vec::new();
     for name in given.split(',') {
         if name == "all" {
@@ -100,7 +100,7 @@ pub(crate) fn taken(survey: &Survey, from: &[NodeId], to: NodeId, slots: usize) 
 }
 
 /// Returns the set of these slots, or an error if one of the numbers is too great.
-pub(crate) fn existing(slots: &[u16]) -> io::Result<SlotSet> {
+pub(crate) fn existing(slots: &[u16]) -> Result<SlotSet> {
     match slots.iter().find(|slot| **slot >= SLOTS) {
         Some(slot) => Err(failed(format!("there is no slot {slot}: the last one is {}", SLOTS - 1))),
         None => Ok(set_of(slots.iter().copied())),
@@ -131,7 +131,7 @@ impl Rebalance {
     ///
     /// # Errors
     /// When a weight is wrong, or belongs to no master.
-    pub(crate) fn shares<'a>(&self, survey: &'a Survey) -> io::Result<Shares<'a>> {
+    pub(crate) fn shares<'a>(&self, survey: &'a Survey) -> Result<Shares<'a>> {
         let mut weights: BTreeMap<NodeId, f64> = BTreeMap::new();
         for (name, weight) in &self.weights {
             let node =
@@ -156,7 +156,7 @@ impl Rebalance {
     ///
     /// # Errors
     /// As [`Self::shares`]. Also when each master has its share already.
-    pub(crate) fn moves(&self, survey: &Survey) -> io::Result<Vec<Move>> {
+    pub(crate) fn moves(&self, survey: &Survey) -> Result<Vec<Move>> {
         let moves = self.shares(survey)?.moves();
         if moves.is_empty() {
             Err(failed("no slot has to move: each master has its share"))

@@ -3,7 +3,6 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
-use std::io;
 use std::time::Duration;
 
 use slotproof_model::NodeId;
@@ -14,17 +13,18 @@ use slotproof_model::recipe::sighting::{
     should_take_over,
 };
 
-use super::{Console, Health, Survey, failed, quote, replicas, within};
+use super::{Console, Health, Survey, quote, replicas, within};
 use crate::admin::client::Peer;
 use crate::admin::observe::Reading;
+use crate::admin::{Result, failed};
 
 /// How long a replica that is new in its shard may take to show that it has no last copy.
 const FIRST_COPY_LIMIT: Duration = Duration::from_secs(60);
 
 /// Takes a survey after the nodes have loaded their data. Until then they refuse CLUSTER NODES, and
 /// would count as down.
-pub(crate) fn survey_after_loads(mut take: impl FnMut() -> io::Result<Survey>) -> io::Result<Survey> {
-    let is_whole = |survey: &Survey| !survey.absent.iter().any(|it| it.why.contains(": LOADING "));
+pub(crate) fn survey_after_loads(mut take: impl FnMut() -> Result<Survey>) -> Result<Survey> {
+    let is_whole = |survey: &Survey| !survey.absent.iter().any(|it| it.why.has_code("LOADING"));
     let mut survey = take()?;
     within(FIRST_COPY_LIMIT, || {
         if !is_whole(&survey) {
@@ -51,7 +51,7 @@ pub(crate) fn await_reunited(
     survey: &mut Survey,
     before: &Sightings,
     is_given_up: bool,
-) -> io::Result<bool> {
+) -> Result<bool> {
     let is_awaited = |id: NodeId, now: &Sightings| {
         let own = Sightings::from_iter(shard(id, now).map(|it| (it, now[&it].clone())));
         matches!(last_copy(id, now), Some(LastCopy::OtherHistory | LastCopy::FewerKeys))
@@ -76,7 +76,7 @@ pub(crate) fn await_reunited(
 }
 
 /// Reads the shards of a step again, and fails if the step may destroy a last copy.
-pub(crate) fn spare_last_copy(survey: &Survey, step: Step, consent: Consent) -> io::Result<()> {
+pub(crate) fn spare_last_copy(survey: &Survey, step: Step, consent: Consent) -> Result<()> {
     if !step.may_destroy() {
         return Ok(());
     }
@@ -138,11 +138,7 @@ pub(crate) fn spare_last_copy(survey: &Survey, step: Step, consent: Consent) -> 
 
 /// Fails if some of these nodes are replicas with keys that their masters seem to have lost. It names
 /// all of them, because one option gives them all up. The advice is for the worst case.
-pub(crate) fn none_ahead(
-    survey: &Survey,
-    nodes: &Sightings,
-    among: impl Fn(&NodeId) -> bool,
-) -> io::Result<()> {
+pub(crate) fn none_ahead(survey: &Survey, nodes: &Sightings, among: impl Fn(&NodeId) -> bool) -> Result<()> {
     let pair = |id: NodeId| [id, leader(id, nodes)];
     let mut ahead =
         Vec::from_iter(nodes.keys().copied().filter(|id| among(id) && is_ahead_of_master(*id, nodes)));
@@ -169,7 +165,7 @@ pub(crate) fn none_ahead(
 }
 
 /// Fails if a replica has more keys than this master, whose shard is to go on from the master's data.
-pub(crate) fn none_with_more_keys(survey: &Survey, master: NodeId) -> io::Result<()> {
+pub(crate) fn none_with_more_keys(survey: &Survey, master: NodeId) -> Result<()> {
     let nodes = survey.sight(&[master]);
     let is_ahead =
         |id: &&NodeId| leader(**id, &nodes) == master && last_copy(**id, &nodes) == Some(LastCopy::FewerKeys);
@@ -185,7 +181,7 @@ pub(crate) fn none_with_more_keys(survey: &Survey, master: NodeId) -> io::Result
 
 /// Like [`none_ahead`], for the shards between which a repair may move slots. A replica of Redis 8
 /// deletes the keys of a slot that its master gives away, even without a link.
-pub(crate) fn none_ahead_of_repair(survey: &Survey, health: &Health) -> io::Result<()> {
+pub(crate) fn none_ahead_of_repair(survey: &Survey, health: &Health) -> Result<()> {
     let marks = health.open.iter().flat_map(|it| it.migrating.iter().chain(&it.importing));
     let mut masters = BTreeSet::from_iter(marks.flat_map(|(at, other)| [*at, *other]));
     masters.extend(health.shared.values().flatten());

@@ -1,13 +1,12 @@
 //! The kinds of a manual failover, and why a failed master has not been replaced.
 
-use std::io;
-
 use slotproof_model::NodeId;
 use slotproof_model::recipe::membership::{Manner, Step};
 
 use super::candidate::{Candidate, Start};
 use super::masterless::is_empty_target;
 use super::{Absent, Console, Survey};
+use crate::admin::Result;
 
 /// How a replica replaces its master.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,7 +33,7 @@ impl Way {
 }
 
 /// Prints for each master that does not answer why no replica has replaced it.
-pub(super) fn explain_missing_failovers(console: &mut dyn Console, survey: &mut Survey) -> io::Result<()> {
+pub(super) fn explain_missing_failovers(console: &mut dyn Console, survey: &mut Survey) -> Result<()> {
     let dead = survey.missed().filter(|absent| absent.has_slots || is_empty_target(survey, &absent.id));
     let dead: Vec<_> = dead.map(|Absent { id, address, .. }| (*id, address.clone())).collect();
     for (master, address) in dead {
@@ -54,7 +53,7 @@ pub(super) fn explain_missing_failovers(console: &mut dyn Console, survey: &mut 
 
 /// Returns what prevents the election of a replica, if that can be seen from outside. After the failure
 /// of a master it also says what is not known.
-pub(crate) fn obstacle(survey: &mut Survey, replica: &NodeId, start: Start) -> io::Result<Option<String>> {
+pub(crate) fn obstacle(survey: &mut Survey, replica: &NodeId, start: Start) -> Result<Option<String>> {
     let candidate = Candidate::ask(survey.peer(replica)?)?;
     let known = survey.member(replica).and_then(|replica| candidate.obstacle(survey, replica, start));
     Ok(known.or_else(|| candidate.doubt().filter(|_| start == Start::Failure)))

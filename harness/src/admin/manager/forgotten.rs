@@ -1,15 +1,15 @@
 //! Notices a master that all nodes have forgotten. No view shows it. While it runs, it sends a heartbeat
 //! each second, so the members receive more heartbeats than they send. It also leaves a gap in the keys.
 
-use std::io;
 use std::time::Duration;
 
 use slotproof_model::recipe::rebuild::missing_shard;
 use slotproof_model::recipe::sighting::hears_stranger;
 use slotproof_model::{SLOTS, Slot, SlotSet};
 
-use super::{Member, Survey, failed, set_of, within};
+use super::{Member, Survey, set_of, within};
 use crate::admin::observe::Reading;
+use crate::admin::{Result, failed};
 
 /// How long the heartbeats are counted.
 const WINDOW: Duration = Duration::from_secs(4);
@@ -34,10 +34,10 @@ pub(crate) fn needs_consent(survey: &Survey, keyless: &SlotSet) -> bool {
 
 /// Fails if a forgotten master may have the only copy of these slots, which have no owner and no keys. It
 /// deletes their keys when it hears of a new owner.
-pub(crate) fn none_is_left_out(survey: &mut Survey, keyless: &SlotSet) -> io::Result<()> {
+pub(crate) fn none_is_left_out(survey: &mut Survey, keyless: &SlotSet) -> Result<()> {
     none_runs(survey)?;
     let masters = survey.members.iter_mut().filter(|it| it.is_master());
-    let mut holders = masters.map(Member::holder).collect::<io::Result<Vec<_>>>()?;
+    let mut holders = masters.map(Member::holder).collect::<Result<Vec<_>>>()?;
     holders.retain(|it| it.used_slots > 0);
     let Some(first) = holders.first_mut() else { return Ok(()) };
     first.data.slots = set_of((0..SLOTS).filter(|slot| !keyless.contains(Slot::new(*slot))));
@@ -50,7 +50,7 @@ pub(crate) fn none_is_left_out(survey: &mut Survey, keyless: &SlotSet) -> io::Re
     })
 }
 
-fn none_runs(survey: &mut Survey) -> io::Result<()> {
+fn none_runs(survey: &mut Survey) -> Result<()> {
     // The sent heartbeats are counted over a longer time than the received ones, so the members'
     // own heartbeats make no surplus.
     let sent = heartbeats(survey, "sent")?;
@@ -70,7 +70,7 @@ fn none_runs(survey: &mut Survey) -> io::Result<()> {
     }
 }
 
-fn heartbeats(survey: &mut Survey, direction: &str) -> io::Result<u64> {
+fn heartbeats(survey: &mut Survey, direction: &str) -> Result<u64> {
     let mut sum = 0u64;
     for member in &mut survey.members {
         let reading = Reading::take(&mut member.peer)?;

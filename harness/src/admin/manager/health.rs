@@ -1,7 +1,6 @@
 //! Finds what is wrong with a cluster. Contains the commands `check` and `info`, which print it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::sync::Arc;
 
 use slotproof_model::recipe::{Diagnosis, Trouble};
@@ -14,8 +13,9 @@ use super::jobs::{Job, Jobs, shown};
 use super::newcomer::left_unfinished;
 use super::shell::quote;
 use super::survey::{Member, Survey, ranges_text, set_of};
-use super::{AGREEMENT, Console, failed, masterless, misplaced, replicas, unnamed_node, within};
+use super::{AGREEMENT, Console, masterless, misplaced, replicas, unnamed_node, within};
 use crate::admin::client::Access;
+use crate::admin::{Error, Result, failed};
 
 /// What is wrong with a cluster.
 #[derive(Debug)]
@@ -127,7 +127,7 @@ impl Health {
     ///
     /// # Errors
     /// When a node cannot be asked.
-    pub(crate) fn of(survey: &mut Survey) -> io::Result<Self> {
+    pub(crate) fn of(survey: &mut Survey) -> Result<Self> {
         let mut health = Self::seen(survey);
         let slots: Vec<u16> = health.open.iter().map(|open| open.slot).collect();
         for member in survey.members.iter_mut().filter(|m| m.is_master()) {
@@ -242,16 +242,14 @@ fn open_slots(survey: &Survey) -> Vec<OpenSlot> {
 }
 
 /// Adds the keys that masters hide to a survey.
-pub(crate) fn with_hidden(
-    (mut survey, mut health): (Survey, Health),
-) -> io::Result<(Survey, Health, Hidden)> {
+pub(crate) fn with_hidden((mut survey, mut health): (Survey, Health)) -> Result<(Survey, Health, Hidden)> {
     let hidden = Hidden::locate(&mut survey)?;
     hidden.add_to(&mut health);
     Ok((survey, health, hidden))
 }
 
 /// Repeats the survey until all nodes agree or the time is over. Returns the last survey.
-pub(crate) fn wait_for_agreement(entry: &str, access: &Access) -> io::Result<(Survey, Health)> {
+pub(crate) fn wait_for_agreement(entry: &str, access: &Access) -> Result<(Survey, Health)> {
     let mut last = None;
     within(AGREEMENT, || {
         let mut survey = Survey::take(entry, access)?;
@@ -269,7 +267,7 @@ pub(crate) fn wait_for_agreement(entry: &str, access: &Access) -> io::Result<(Su
 ///
 /// # Errors
 /// When something is wrong, or a node does not answer.
-pub fn check(console: &mut dyn Console, entry: &str, access: &Access, owners: bool) -> io::Result<()> {
+pub fn check(console: &mut dyn Console, entry: &str, access: &Access, owners: bool) -> Result<()> {
     let (mut survey, health) = wait_for_agreement(entry, access)?;
     summary(console, &mut survey)?;
     report(console, &survey, &health, owners);
@@ -295,7 +293,7 @@ pub fn check(console: &mut dyn Console, entry: &str, access: &Access, owners: bo
 
 /// Prints a line for each master that hides keys, or whose job makes that unknown. Returns whether a
 /// master is known to hide keys.
-pub(crate) fn report_hidden(console: &mut dyn Console, survey: &mut Survey) -> io::Result<bool> {
+pub(crate) fn report_hidden(console: &mut dyn Console, survey: &mut Survey) -> Result<bool> {
     let mut found = false;
     for master in survey.members.iter_mut().filter(|m| m.is_master()) {
         match master.peer.hidden_keys() {
@@ -307,7 +305,7 @@ pub(crate) fn report_hidden(console: &mut dyn Console, survey: &mut Survey) -> i
                 ));
                 found = true;
             }
-            Err(e) if hidden::is_during_job(&e) => console.say(format_args!("Not checked: {e}.")),
+            Err(e @ Error::DuringJob(_)) => console.say(format_args!("Not checked: {e}.")),
             Err(e) => return Err(e),
         }
     }
@@ -318,14 +316,14 @@ pub(crate) fn report_hidden(console: &mut dyn Console, survey: &mut Survey) -> i
 ///
 /// # Errors
 /// When a node does not answer.
-pub fn info(console: &mut dyn Console, entry: &str, access: &Access) -> io::Result<()> {
+pub fn info(console: &mut dyn Console, entry: &str, access: &Access) -> Result<()> {
     let mut survey = Survey::take(entry, access)?;
     summary(console, &mut survey)?;
     explain_missing_failovers(console, &mut survey)?;
     survey.all_answer()
 }
 
-fn summary(console: &mut dyn Console, survey: &mut Survey) -> io::Result<()> {
+fn summary(console: &mut dyn Console, survey: &mut Survey) -> Result<()> {
     let (mut keys, mut masters) = (0, 0);
     for i in 0..survey.members.len() {
         let replicas = survey.replicas_of(&survey.members[i].id);

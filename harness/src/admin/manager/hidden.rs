@@ -6,17 +6,17 @@
 //! slot for a moment.
 
 use std::collections::BTreeMap;
-use std::io;
 
 use slotproof_model::{Flags, NodeId, SLOTS, Slot};
 
+use super::counted;
 use super::health::Health;
 use super::survey::Survey;
-use super::{counted, failed};
 use crate::admin::client::Peer;
 use crate::admin::client::info::{Info, refusal};
 use crate::admin::observe::Reading;
 use crate::admin::resp::Value;
+use crate::admin::{Error, Result, failed};
 
 /// The number of slots that are opened and closed in one pipeline.
 const BATCH: usize = 256;
@@ -32,16 +32,16 @@ impl Peer {
     /// Returns the number of keys that the node holds and does not show. Nothing is changed.
     ///
     /// # Errors
-    /// When the node does not answer, or the number cannot be found out. [`is_during_job`] recognises the
-    /// error of a node that takes part in an atomic migration.
-    pub(crate) fn hidden_keys(&mut self) -> io::Result<usize> {
+    /// When the node does not answer, or the number cannot be found out. A node that takes part in an
+    /// atomic migration gives [`Error::DuringJob`].
+    pub(crate) fn hidden_keys(&mut self) -> Result<usize> {
         let reading = Reading::take_sections(self, &[])?;
         self.hidden_keys_given(&reading)
     }
 
     /// Like [`Self::hidden_keys`], with the node's reading. If it has refused INFO, it may be any
     /// server, and DBSIZE counts all keys of a master.
-    pub(crate) fn hidden_keys_given(&mut self, reading: &Reading) -> io::Result<usize> {
+    pub(crate) fn hidden_keys_given(&mut self, reading: &Reading) -> Result<usize> {
         let info = reading.info.as_ref().ok();
         if self.shows_no_keys {
             return Ok(info.map_or(0, Info::keys));
@@ -54,9 +54,8 @@ impl Peer {
             return Ok(0);
         }
         let address = self.address();
-        let unknown = |why: io::Error| {
-            io::Error::new(why.kind(), format!("it is not known whether {address} hides keys: {why}"))
-        };
+        let unknown =
+            |why: Error| why.reworded(|why| format!("it is not known whether {address} hides keys: {why}"));
         if let Value::Array(replies) = self.call(&[&["EVAL_RO", COUNT_SCRIPT, "0"], total].concat())?
             && let Some(hidden) = difference(&replies).map_err(unknown)?
         {
@@ -78,7 +77,7 @@ impl Peer {
 
     /// Sends requests in a transaction, if the node has room for it and allows it. Otherwise they are
     /// sent in short pipelines.
-    fn call_at_once(&mut self, requests: &[Vec<String>], has_room: bool) -> io::Result<Vec<Value>> {
+    fn call_at_once(&mut self, requests: &[Vec<String>], has_room: bool) -> Result<Vec<Value>> {
         if has_room && matches!(self.call(&["MULTI"])?, Value::Status(_)) {
             self.call_all(requests)?;
             if let Value::Array(replies) = self.call(&["EXEC"])? {
@@ -94,7 +93,7 @@ impl Peer {
 
     /// Returns the slots of the keys that a master hides, with the number of keys. Each slot that is
     /// not its own is opened, counted and closed in one pipeline. The owner sends no client there.
-    fn locate_hidden_keys(&mut self) -> io::Result<BTreeMap<u16, usize>> {
+    fn locate_hidden_keys(&mut self) -> Result<BTreeMap<u16, usize>> {
         let (hidden, mut found) = (self.hidden_keys()?, BTreeMap::new());
         if hidden == 0 {
             return Ok(found);
@@ -125,7 +124,7 @@ impl Peer {
         }
     }
 
-    fn count_while_open(&mut self, slots: &[Slot], source: &NodeId) -> io::Result<Vec<(u16, usize)>> {
+    fn count_while_open(&mut self, slots: &[Slot], source: &NodeId) -> Result<Vec<(u16, usize)>> {
         let steps = |slot: &Slot| {
             let slot = slot.to_string();
             [
@@ -156,7 +155,7 @@ fn owned(words: &[&str]) -> Vec<String> {
 
 /// Returns by how many keys the total exceeds the counts of all slots. The replies are CLUSTER INFO,
 /// the total, the counts, and the total again. Returns `None` if the total has changed in between.
-fn difference(replies: &[Value]) -> io::Result<Option<usize>> {
+fn difference(replies: &[Value]) -> Result<Option<usize>> {
     let [cluster, before, counts @ .., after] = replies else { return Err(failed("replies are missing")) };
     let number = |reply: &Value| match reply {
         Value::Int(n @ 0..) => Ok(usize::try_from(*n).unwrap_or(usize::MAX)),
@@ -174,14 +173,9 @@ fn difference(replies: &[Value]) -> io::Result<Option<usize>> {
     let signs = ["cluster_slot_migration_active_tasks", "cluster_slot_migration_active_trim_running"];
     if hidden > 0 && signs.into_iter().any(is_on) {
         let text = "CLUSTER MIGRATION is moving slots, and hides their keys until it ends";
-        return Err(io::Error::new(io::ErrorKind::ResourceBusy, text));
+        return Err(Error::DuringJob(text.into()));
     }
     Ok(Some(hidden))
-}
-
-/// Whether hidden keys could not be counted because an atomic migration hides keys too.
-pub(crate) fn is_during_job(error: &io::Error) -> bool {
-    error.kind() == io::ErrorKind::ResourceBusy
 }
 
 /// Describes the hidden keys of a master, as a sentence without its full stop.
@@ -196,7 +190,7 @@ pub(crate) fn sentence(address: &str, keys: usize) -> String {
 ///
 /// # Errors
 /// As [`Peer::hidden_keys`].
-pub(crate) fn sentences(survey: &mut Survey) -> io::Result<Vec<String>> {
+pub(crate) fn sentences(survey: &mut Survey) -> Result<Vec<String>> {
     let mut all = Vec::new();
     for master in survey.members.iter_mut().filter(|m| m.is_master()) {
         let keys = master.peer.hidden_keys()?;
@@ -215,9 +209,9 @@ impl Hidden {
     ///
     /// # Errors
     /// When a master does not answer, or refuses.
-    pub(crate) fn locate(survey: &mut Survey) -> io::Result<Self> {
+    pub(crate) fn locate(survey: &mut Survey) -> Result<Self> {
         let masters = survey.members.iter_mut().filter(|m| m.is_master());
-        masters.map(|m| Ok((m.id, m.peer.locate_hidden_keys()?))).collect::<io::Result<_>>().map(Self)
+        masters.map(|m| Ok((m.id, m.peer.locate_hidden_keys()?))).collect::<Result<_>>().map(Self)
     }
 
     /// Returns the slots of which a master hides keys, with the number of keys.

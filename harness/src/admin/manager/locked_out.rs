@@ -1,14 +1,13 @@
 //! Lets a replica leave that cannot log in at its master. No synchronisation will ever show that the
 //! master has its data, so other evidence has to.
 
-use std::io;
-
 use slotproof_model::NodeId;
 use slotproof_model::recipe::membership::Consent;
 use slotproof_model::recipe::sighting::{is_ahead_of_master, last_copy};
 
 use super::Survey;
 use super::replicas::refused_login;
+use crate::admin::Result;
 use crate::admin::client::Peer;
 
 /// Returns [`Consent::Older`] in place of [`Consent::Spare`] if the leaver is such a replica, and
@@ -28,7 +27,7 @@ pub(crate) fn consent(survey: &mut Survey, leaver: NodeId, given: Consent) -> Co
 }
 
 /// Whether the master has each key of the replica, with an equal value.
-fn has_only_copies(survey: &Survey, replica: NodeId, master: NodeId) -> io::Result<bool> {
+fn has_only_copies(survey: &Survey, replica: NodeId, master: NodeId) -> Result<bool> {
     let open = |id| Peer::at(&survey.called(&id), &survey.access);
     let (mut replica, mut master) = (open(replica)?, open(master)?);
     replica.command(&["READONLY"])?;

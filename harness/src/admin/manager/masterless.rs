@@ -6,15 +6,15 @@
 //! the master before any slot is assigned or closed.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 
 use slotproof_model::recipe::membership::Step;
 use slotproof_model::shard::ReplicaData;
 use slotproof_model::{Flags, NodeId, SlotSet};
 
 use super::survey::{Member, Survey, set_of};
-use super::{Way, counted, doubt, failed};
+use super::{Way, counted};
 use crate::admin::observe::Reading;
+use crate::admin::{Error, Result, failed};
 
 /// The greatest number of nodes in a chain of replicas. The rest of a longer chain is not read.
 const LONGEST: usize = 16;
@@ -104,7 +104,7 @@ pub(crate) struct Promotion {
 ///
 /// # Errors
 /// When a node does not answer, or its answer is invalid.
-pub(crate) fn promotions(survey: &mut Survey, shards: &[Vec<NodeId>]) -> io::Result<Vec<Promotion>> {
+pub(crate) fn promotions(survey: &mut Survey, shards: &[Vec<NodeId>]) -> Result<Vec<Promotion>> {
     let mut free: BTreeSet<u16> = survey.uncovered().iter().map(u16::from).collect();
     let asked: Vec<u16> = free.iter().copied().collect();
     let mut held = BTreeMap::new();
@@ -127,8 +127,8 @@ pub(crate) fn promotions(survey: &mut Survey, shards: &[Vec<NodeId>]) -> io::Res
     Ok(all)
 }
 
-/// Returns the replica with the newest data. Fails with a [`doubt`] if nothing shows which one that is.
-pub(crate) fn newest(survey: &mut Survey, replicas: &[NodeId]) -> io::Result<NodeId> {
+/// Returns the replica with the newest data. Fails with a [`Error::Doubt`] if nothing shows which one that is.
+pub(crate) fn newest(survey: &mut Survey, replicas: &[NodeId]) -> Result<NodeId> {
     let mut told = Vec::with_capacity(replicas.len());
     for id in replicas {
         let info = Reading::of_info(survey.peer(id)?)?;
@@ -147,7 +147,7 @@ pub(crate) fn newest(survey: &mut Survey, replicas: &[NodeId]) -> io::Result<Nod
     for (id, keys, data) in copies.filter(|(id, keys, _)| *id != chosen && *keys > 0) {
         if own.zip(data).is_some_and(|(own, its)| !own.is_known_to_follow(&its)) {
             let [chosen, rival] = [chosen, id].map(|id| survey.called(&id));
-            return Err(doubt(format!(
+            return Err(Error::Doubt(format!(
                 "no master is chosen, because no history shows whether {chosen} or {rival} has the later writes. The \
                  latter has {}.\nChoose one, and run this command again: slotproof cluster failover REPLICA --takeover \
                  --discard-last-copy",
@@ -183,7 +183,7 @@ impl Promotion {
 ///
 /// # Errors
 /// When a replica has keys. The message says what to do. Also when a replica does not answer.
-pub(crate) fn not_at_replicas(survey: &mut Survey, slots: &SlotSet) -> io::Result<()> {
+pub(crate) fn not_at_replicas(survey: &mut Survey, slots: &SlotSet) -> Result<()> {
     let asked: Vec<u16> = slots.iter().map(u16::from).collect();
     let mut found = Vec::new();
     for replica in survey.members.iter_mut().filter(|m| !m.is_master()) {
@@ -208,7 +208,7 @@ pub(crate) fn not_at_replicas(survey: &mut Survey, slots: &SlotSet) -> io::Resul
 
 /// Describes the replicas that hide more keys than their masters. No command shows the slots of these
 /// keys, so they may be of any slot without an owner.
-fn hidden_at_replicas(survey: &mut Survey) -> io::Result<Vec<String>> {
+fn hidden_at_replicas(survey: &mut Survey) -> Result<Vec<String>> {
     let mut hidden = BTreeMap::new();
     for member in &mut survey.members {
         hidden.insert(member.id, member.peer.hidden_keys()?);

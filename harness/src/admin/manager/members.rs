@@ -1,10 +1,9 @@
 //! The command `call`, and the arguments of `add-node`, which its plan takes too.
 
-use std::io;
-
-use super::{Console, Event, EventKind, Survey, failed};
+use super::{Console, Event, EventKind, Survey};
 use crate::admin::client::Access;
 use crate::admin::resp::Value;
+use crate::admin::{Result, failed};
 
 /// A node that is to join.
 #[derive(Clone, Debug, Default)]
@@ -40,11 +39,11 @@ pub fn call(
     words: &[String],
     which: NodeFilter,
     access: &Access,
-) -> io::Result<()> {
+) -> Result<()> {
     let (shown, hidden) = words.split_at(crate::admin::client::before_passwords(words));
     console.step(format_args!("Calling {}{}", shown.join(" "), if hidden.is_empty() { "" } else { " ..." }));
     let mut survey = Survey::take(entry, access)?;
-    let mut failures: Vec<String> = survey.absent.iter().map(|a| a.why.clone()).collect();
+    let mut failures: Vec<String> = survey.absent.iter().map(|a| a.why.to_string()).collect();
     let replicas = Vec::from_iter(survey.members.iter().map(|it| survey.replicas_of(&it.id)));
     for (member, replicas) in survey.members.iter_mut().zip(replicas) {
         if which != NodeFilter::All && member.is_master() != (which == NodeFilter::Masters) {

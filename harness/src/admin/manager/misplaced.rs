@@ -4,14 +4,14 @@
 //! for them is redirected to the owner of the slot.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 
 use slotproof_model::{NodeId, SLOTS, Slot};
 
 use super::health::OpenSlot;
 use super::hidden::Hidden;
 use super::survey::{Member, Survey, ranges_text, set_of};
-use super::{Console, counted, failed};
+use super::{Console, counted};
+use crate::admin::{Result, failed};
 
 /// The warning before misplaced keys are moved.
 pub(crate) const FOUND_AGAIN: &str =
@@ -39,7 +39,7 @@ impl Member {
     ///
     /// # Errors
     /// When the node does not answer, or its answer is invalid.
-    pub(crate) fn foreign_keys(&mut self) -> io::Result<BTreeMap<u16, usize>> {
+    pub(crate) fn foreign_keys(&mut self) -> Result<BTreeMap<u16, usize>> {
         let foreign: Vec<u16> = (0..SLOTS).filter(|s| !self.slots.contains(Slot::new(*s))).collect();
         let mut held = self.peer.keys_in_slots(&foreign)?;
         if held.is_empty() {
@@ -69,7 +69,7 @@ impl Member {
 ///
 /// # Errors
 /// When a master does not answer, or its answer is invalid.
-pub(crate) fn find(survey: &mut Survey, open: &[OpenSlot], hidden: &Hidden) -> io::Result<Vec<Misplaced>> {
+pub(crate) fn find(survey: &mut Survey, open: &[OpenSlot], hidden: &Hidden) -> Result<Vec<Misplaced>> {
     let mut found = Vec::new();
     for i in 0..survey.members.len() {
         if survey.members[i].is_master() {

@@ -26,7 +26,6 @@ pub(crate) mod outside;
 pub(crate) mod parallel;
 pub(crate) mod placement;
 mod plan;
-mod refusal;
 pub(crate) mod removal;
 pub(crate) mod replacement;
 pub(crate) mod replicas;
@@ -44,6 +43,9 @@ use std::fmt;
 use std::io;
 use std::time::{Duration, Instant};
 
+use crate::admin::Result;
+
+pub use crate::admin::error::{WayOn, is_doubt};
 pub use choose::{Rebalance, Reshard};
 pub use event::{Event, EventKind, EventNode};
 pub use failover::Way;
@@ -54,9 +56,6 @@ pub use health::{OpenSlot, check, info};
 pub use members::{Add, NodeFilter, call};
 pub(crate) use newcomer::{Newcomer, left_unfinished};
 pub use plan::{Move, Transfer, ranges};
-pub(crate) use refusal::before_first_slot;
-pub(crate) use refusal::doubt;
-pub use refusal::{WayOn, is_doubt};
 pub use saved::SavedViews;
 pub(crate) use saved::unnamed_node;
 pub use shell::quote;
@@ -162,7 +161,7 @@ pub struct JobProgress<'a> {
 }
 
 /// Asks a question that must be answered with yes. Does not ask if `yes` is set.
-pub(crate) fn accepted(console: &mut dyn Console, yes: bool, question: &str) -> io::Result<bool> {
+pub(crate) fn accepted(console: &mut dyn Console, yes: bool, question: &str) -> Result<bool> {
     Ok(yes || console.ask(question)?.trim().eq_ignore_ascii_case("yes"))
 }
 
@@ -177,7 +176,7 @@ pub(crate) struct Permit {
 
 impl Permit {
     /// Whether the loss is accepted: by the answer to a question that names it, or else by its option.
-    pub(crate) fn is_granted(self, console: &mut dyn Console, question: &str) -> io::Result<bool> {
+    pub(crate) fn is_granted(self, console: &mut dyn Console, question: &str) -> Result<bool> {
         if self.yes { Ok(self.has_option) } else { accepted(console, false, question) }
     }
 }
@@ -192,14 +191,9 @@ pub(crate) fn counted(n: usize, thing: &str) -> String {
     format!("{n} {thing}{}", if n == 1 { "" } else { "s" })
 }
 
-/// Returns an error with this message.
-pub(crate) fn failed(text: impl Into<String>) -> io::Error {
-    io::Error::other(text.into())
-}
-
 /// Checks a condition again and again until it is true. Returns false if that takes longer than
 /// `limit`.
-pub(crate) fn within(limit: Duration, mut so: impl FnMut() -> io::Result<bool>) -> io::Result<bool> {
+pub(crate) fn within(limit: Duration, mut so: impl FnMut() -> Result<bool>) -> Result<bool> {
     let until = Instant::now() + limit;
     loop {
         if so()? {

@@ -5,16 +5,16 @@
 //! cluster knows**, because it would join any other cluster with this one.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::net::IpAddr;
 
 use slotproof_model::recipe::membership::Consent;
 use slotproof_model::{Address, Flags, NodeId};
 
 use super::survey::{Member, Seen, Survey};
-use super::{Console, JOINING, failed, reunion, within};
+use super::{Console, JOINING, reunion, within};
 use crate::admin::client::info::directive;
 use crate::admin::observe::{Link, Reading};
+use crate::admin::{Result, failed};
 
 /// A node at an address that the operator has named.
 struct Named {
@@ -26,7 +26,7 @@ struct Named {
 }
 
 impl Named {
-    fn ask(given: &str, survey: &Survey) -> io::Result<Self> {
+    fn ask(given: &str, survey: &Survey) -> Result<Self> {
         let mut member = Member::at(given, &survey.access)?;
         // The IP address in its own line is the old one from its nodes.conf, until a node meets it.
         let announced = directive(&mut member.peer, "cluster-announce-ip")?.ok().filter(|ip| !ip.is_empty());
@@ -51,7 +51,7 @@ pub(crate) fn introduce(
     survey: &mut Survey,
     given: &[String],
     consent: Consent,
-) -> io::Result<()> {
+) -> Result<()> {
     let named = verified(survey, given)?;
     let (mut all, access) = (survey.addresses(), survey.access.clone());
     all.extend(named.iter().map(|(id, it)| (*id, it.member.address())));
@@ -74,7 +74,7 @@ fn tell_masters_first(
     console: &mut dyn Console,
     survey: &mut Survey,
     mut named: BTreeMap<NodeId, Named>,
-) -> io::Result<()> {
+) -> Result<()> {
     // Masters that meet share their old suspicions, and mark others as failed. A replica that heard of
     // that would be elected, perhaps without the last writes. So replicas come when the marks are gone.
     let nodes = || survey.members.iter().chain(named.values().map(|it| &it.member));
@@ -110,11 +110,7 @@ pub(crate) fn misdirected(survey: &mut Survey) -> Vec<(NodeId, NodeId)> {
     pairs
 }
 
-fn tell(
-    console: &mut dyn Console,
-    survey: &mut Survey,
-    named: &mut BTreeMap<NodeId, Named>,
-) -> io::Result<()> {
+fn tell(console: &mut dyn Console, survey: &mut Survey, named: &mut BTreeMap<NodeId, Named>) -> Result<()> {
     let addresses: BTreeMap<NodeId, Address> =
         named.iter().map(|(id, it)| (*id, it.address.clone())).collect();
     let numeric: BTreeMap<NodeId, String> = named.iter().map(|(id, it)| (*id, it.numeric.clone())).collect();
@@ -145,7 +141,7 @@ fn tell(
 }
 
 /// Asks the nodes at these addresses for their names, and checks that the cluster knows each of them.
-fn verified(survey: &Survey, given: &[String]) -> io::Result<BTreeMap<NodeId, Named>> {
+fn verified(survey: &Survey, given: &[String]) -> Result<BTreeMap<NodeId, Named>> {
     let refuse = |why: String| failed(format!("no node was introduced: {why}"));
     let known: BTreeSet<NodeId> =
         survey.members.iter().map(|m| m.id).chain(survey.absent.iter().map(|a| a.id)).collect();
@@ -184,7 +180,7 @@ fn is_at(seen: &Seen, address: &Address) -> bool {
     !seen.flags.any(Flags::NOADDR) && seen.address == *address
 }
 
-fn meet(console: &mut dyn Console, viewer: &mut Member, id: &NodeId, address: &Address) -> io::Result<()> {
+fn meet(console: &mut dyn Console, viewer: &mut Member, id: &NodeId, address: &Address) -> Result<()> {
     let Address { ip, port, cport, .. } = address;
     console.step(format_args!("Send CLUSTER MEET to node {}: {id} runs at {ip}:{port}.", viewer.address()));
     viewer.peer.command(&["CLUSTER", "MEET", ip, &port.to_string(), &cport.to_string()])
@@ -218,7 +214,7 @@ fn unanswered(
     survey: &mut Survey,
     addresses: &BTreeMap<NodeId, Address>,
     answered: &mut BTreeSet<(NodeId, NodeId)>,
-) -> io::Result<Option<String>> {
+) -> Result<Option<String>> {
     let unnamed: Vec<NodeId> =
         survey.members.iter().map(|m| m.id).filter(|id| !addresses.contains_key(id)).collect();
     let mut problem = None;
@@ -245,7 +241,7 @@ pub(crate) fn other_address<'a>(survey: &'a Survey, node: &Member) -> Option<(&'
 
 /// A node without `cluster-announce-ip` learns its own address from a MEET, and gives it to clients.
 /// So each node that still has an old one gets a MEET from a peer.
-pub(crate) fn correct_own_addresses(console: &mut dyn Console, survey: &mut Survey) -> io::Result<()> {
+pub(crate) fn correct_own_addresses(console: &mut dyn Console, survey: &mut Survey) -> Result<()> {
     let meeting =
         |node: &Member| other_address(survey, node).map(|(peer, at)| (peer.id, node.id, at.clone()));
     let meetings = Vec::from_iter(survey.members.iter().filter_map(meeting));

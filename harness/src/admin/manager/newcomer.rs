@@ -1,13 +1,12 @@
 //! Nodes that are not part of a finished cluster yet.
 
-use std::io;
-
 use slotproof_model::{Flags, NodeId, SavedNode};
 
 use super::layout::shares;
-use super::{Survey, failed, masterless};
+use super::{Survey, masterless};
 use crate::admin::client::Peer;
 use crate::admin::observe::Reading;
+use crate::admin::{Error, Result, failed};
 
 /// The greatest number of masters of a cluster. Redis recommends no more nodes.
 const MOST_MASTERS: usize = 1000;
@@ -28,7 +27,7 @@ pub(crate) struct Newcomer {
 impl Newcomer {
     /// Sends a member CLUSTER MEET with the address of this node, if it [may refuse](Peer::may_refuse_meet)
     /// the MEET of this node.
-    pub(crate) fn be_admitted_by(&mut self, member: &mut Peer) -> io::Result<()> {
+    pub(crate) fn be_admitted_by(&mut self, member: &mut Peer) -> Result<()> {
         if !member.may_refuse_meet()? {
             return Ok(());
         }
@@ -37,7 +36,7 @@ impl Newcomer {
     }
 
     /// Reads the state of a node, which must be in cluster mode.
-    pub(crate) fn ask(mut peer: Peer) -> io::Result<Self> {
+    pub(crate) fn ask(mut peer: Peer) -> Result<Self> {
         let address = peer.address();
         if !Reading::take_sections(&mut peer, &[])?.required(&peer)?.says("cluster_enabled", "1") {
             return Err(failed(format!("[ERR] Node {address} is not configured as a cluster node.")));
@@ -55,12 +54,12 @@ impl Newcomer {
     }
 
     /// Whether it has no keys, in any database.
-    pub(crate) fn is_empty(&mut self) -> io::Result<bool> {
+    pub(crate) fn is_empty(&mut self) -> Result<bool> {
         Ok(self.peer.shown_keys()? == 0 && self.peer.further_database()?.is_none())
     }
 
     /// Returns the error for a node that cannot join, because it is not empty.
-    pub(crate) fn is_not_empty(&self, why: &str) -> io::Error {
+    pub(crate) fn is_not_empty(&self, why: &str) -> Error {
         failed(format!(
             "[ERR] Node {} is not empty. Either the node already knows other nodes (check with CLUSTER NODES) or contains some key in \
              database 0 or another one.{why}",
@@ -73,7 +72,7 @@ impl Newcomer {
 /// have no keys. Each owns no slots or exactly the share of one master, and some shares are
 /// missing. Only another run of `create` can finish it, because only that run knows the other
 /// nodes.
-pub(crate) fn left_unfinished(survey: &mut Survey) -> io::Result<Option<String>> {
+pub(crate) fn left_unfinished(survey: &mut Survey) -> Result<Option<String>> {
     let mut owned = Vec::new();
     for member in survey.members.iter().filter(|m| !m.slots.is_empty()) {
         let mut ranges = member.slots.ranges();

@@ -4,15 +4,15 @@
 //! If the master has a newer epoch by then, they give the replica the slots only for a moment, and the
 //! writes that it confirms are lost (`docs/findings/old-votes`). No command shows these votes or their age.
 
-use std::io;
 use std::time::Duration;
 
 use slotproof_model::{Delay, Rules};
 
-use super::{Console, failed, within};
+use super::{Console, within};
 use crate::admin::client::Peer;
 use crate::admin::client::info::{Info, Told, directive};
 use crate::admin::observe::Reading;
+use crate::admin::{Error, Result, failed};
 
 /// The field of CLUSTER INFO that counts a node's requests for votes. It is missing until the first one.
 /// No server that keeps votes resets it.
@@ -24,7 +24,7 @@ pub(crate) fn are_kept(rules: &Rules) -> bool {
 }
 
 /// Whether a node may have old votes, as far as it tells.
-pub(crate) fn are_possible(peer: &mut Peer) -> io::Result<bool> {
+pub(crate) fn are_possible(peer: &mut Peer) -> Result<bool> {
     let rules = Reading::take_sections(peer, &[])?.rules(peer)?;
     Ok(rules.is_none_or(|rules| are_kept(&rules)) && requests(peer)? != Ok(None))
 }
@@ -33,7 +33,7 @@ pub(crate) fn are_possible(peer: &mut Peer) -> io::Result<bool> {
 ///
 /// # Errors
 /// When its node timeout is not known or grows, the operator stops the wait, or the replica begins another election.
-pub(crate) fn outwait(console: &mut dyn Console, peer: &mut Peer) -> io::Result<()> {
+pub(crate) fn outwait(console: &mut dyn Console, peer: &mut Peer) -> Result<()> {
     let (at, before) = (peer.address(), requests(peer)?);
     let node_timeout = node_timeout_of(peer)?;
     // The votes count for one such time, and no election begins in the next one.
@@ -43,7 +43,7 @@ pub(crate) fn outwait(console: &mut dyn Console, peer: &mut Peer) -> io::Result<
         time.as_secs()
     ));
     let has_asked_again = within(time, || match console.stopped() {
-        true => Err(io::Error::new(io::ErrorKind::Interrupted, "stopped: the failover has not begun")),
+        true => Err(Error::Interrupted("stopped: the failover has not begun".into())),
         false => Ok(requests(peer)? != before),
     })?;
     let change = match has_asked_again {
@@ -55,7 +55,7 @@ pub(crate) fn outwait(console: &mut dyn Console, peer: &mut Peer) -> io::Result<
     Err(failed(format!("{at} {change} meanwhile, so no failover was requested")))
 }
 
-fn node_timeout_of(peer: &mut Peer) -> io::Result<u64> {
+fn node_timeout_of(peer: &mut Peer) -> Result<u64> {
     let number = |text: String| text.parse().map_err(|_| "it is not a number".to_string());
     directive(peer, "cluster-node-timeout")?.and_then(number).map_err(|why| {
         failed(format!(
@@ -67,6 +67,6 @@ fn node_timeout_of(peer: &mut Peer) -> io::Result<u64> {
     })
 }
 
-fn requests(peer: &mut Peer) -> io::Result<Told<Option<u64>>> {
+fn requests(peer: &mut Peer) -> Result<Told<Option<u64>>> {
     Ok(Info::ask(peer, &["CLUSTER", "INFO"])?.map(|info| info.number(REQUESTS)))
 }

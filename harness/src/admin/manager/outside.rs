@@ -2,35 +2,23 @@
 //! files are old. Such a node answers LOADING to most commands, and gives its reason in INFO.
 
 use std::collections::BTreeMap;
-use std::fmt;
-use std::io;
 
 use slotproof_model::NodeId;
 use slotproof_model::recipe::{Exclusion, Readmission};
 
 use super::shell::quote;
 use super::survey::{Member, Survey};
-use super::{Console, JOINING, Permit, failed, not_explored, within};
+use super::{Absent, Console, JOINING, Permit, not_explored, within};
 use crate::admin::client::{Access, Peer};
 use crate::admin::observe::Reading;
+use crate::admin::{Error, Outsider, Result, failed};
 
 /// The directive that makes a node ask its peers before it joins.
 const ASKS_PEERS: &str = "cluster-start-asks-peers";
 
-/// A node that stays out. It is also the error of a survey that begins at this node.
-#[derive(Clone, Debug)]
-pub(crate) struct Outsider {
-    /// Its name, if it tells it.
-    pub(super) id: Option<NodeId>,
-    host: String,
-    port: u16,
-    cause: Exclusion,
-    reason: String,
-}
-
 impl Outsider {
-    /// Asks a node that has refused CLUSTER NODES whether it stays out.
-    pub(super) fn ask(peer: &mut Peer) -> Option<Self> {
+    /// Asks a node that has refused CLUSTER NODES whether it stays out, and returns the error if it does.
+    pub(super) fn ask(peer: &mut Peer) -> Option<Error> {
         let info = Reading::of_info(peer).ok()?;
         let cause = match info.field("cluster_stays_out")? {
             "old-backup" => Exclusion::OldBackup,
@@ -40,41 +28,32 @@ impl Outsider {
         };
         let reason = info.sentence("cluster_stays_out_reason").unwrap_or_default();
         let id = peer.text(&["CLUSTER", "MYID"]).ok().and_then(|name| name.parse().ok());
-        Some(Self { id, host: peer.host.clone(), port: peer.port, cause, reason })
-    }
-
-    /// Returns the node that this error is about, if it stays out.
-    pub(crate) fn of(error: &io::Error) -> Option<&Self> {
-        error.get_ref()?.downcast_ref()
-    }
-
-    /// Returns it with the name that its peers know at its address.
-    pub(super) fn named(self, id: NodeId) -> Self {
-        Self { id: Some(id), ..self }
+        let text = format!("{} runs and stays out of the cluster. It says: \"{reason}\"", peer.address());
+        Some(Error::StaysOut(
+            text,
+            Box::new(Self { id, host: peer.host.clone(), port: peer.port, cause, reason }),
+        ))
     }
 
     fn address(&self) -> String {
         format!("{}:{}", self.host, self.port)
     }
 
-    fn set_asks_peers(&self, access: &Access, value: &str) -> io::Result<()> {
+    fn set_asks_peers(&self, access: &Access, value: &str) -> Result<()> {
         Peer::open(&self.host, self.port, access)?.command(&["CONFIG", "SET", ASKS_PEERS, value])
     }
 }
 
-impl fmt::Display for Outsider {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} runs and stays out of the cluster. It says: \"{}\"", self.address(), self.reason)
-    }
-}
-
-impl std::error::Error for Outsider {}
-
 /// Returns the nodes that stay out, and the survey unless the node at `entry` is one of them.
-fn find(entry: &str, access: &Access) -> io::Result<(Option<Survey>, Vec<Outsider>)> {
-    match Survey::with_outsiders(entry, access) {
-        Ok((survey, outsiders)) => Ok((Some(survey), outsiders.into_values().collect())),
-        Err(e) => Outsider::of(&e).map(|it| (None, vec![it.clone()])).ok_or(e),
+fn find(entry: &str, access: &Access) -> Result<(Option<Survey>, Vec<Outsider>)> {
+    match Survey::take(entry, access) {
+        Ok(survey) => {
+            let named =
+                |it: &Absent| Some((it.id, Outsider { id: Some(it.id), ..it.why.outsider()?.clone() }));
+            let outsiders = BTreeMap::from_iter(survey.absent.iter().filter_map(named));
+            Ok((Some(survey), outsiders.into_values().collect()))
+        }
+        Err(e) => e.outsider().map(|it| (None, vec![it.clone()])).ok_or(e),
     }
 }
 
@@ -90,7 +69,7 @@ pub(crate) fn let_in(
     access: &Access,
     permit: Permit,
     losses: &mut Vec<String>,
-) -> io::Result<bool> {
+) -> Result<bool> {
     let mut admitted: BTreeMap<String, Outsider> = BTreeMap::new();
     let mut waiting = Vec::new();
     let joined = within(JOINING, || {
@@ -151,9 +130,9 @@ pub(crate) fn let_in_named(
     access: &Access,
     permit: Permit,
     losses: &mut Vec<String>,
-) -> io::Result<()> {
+) -> Result<()> {
     for address in addresses {
-        if Member::at(address, access).is_err_and(|e| Outsider::of(&e).is_some()) {
+        if Member::at(address, access).is_err_and(|e| e.outsider().is_some()) {
             let_in(console, address, access, permit, losses)?;
         }
     }
@@ -162,7 +141,7 @@ pub(crate) fn let_in_named(
 
 /// Returns an error if a node was given a backup, and serves other data. The cluster is in order then,
 /// but not as its operator wanted.
-pub(crate) fn no_unused_backup(survey: &mut Survey) -> io::Result<()> {
+pub(crate) fn no_unused_backup(survey: &mut Survey) -> Result<()> {
     let mut list = String::new();
     for member in &mut survey.members {
         let info = Reading::of_info(&mut member.peer).unwrap_or_default();
@@ -187,7 +166,7 @@ fn readmission(it: &Outsider, survey: Option<&Survey>) -> Readmission {
 }
 
 /// Checks that a node may be let in, if the operator accepts that.
-fn has_no_successor(it: &Outsider, survey: Option<&Survey>) -> io::Result<()> {
+fn has_no_successor(it: &Outsider, survey: Option<&Survey>) -> Result<()> {
     let address = it.address();
     match (readmission(it, survey), survey) {
         (Readmission::Ask, _) => Ok(()),

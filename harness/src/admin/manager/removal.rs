@@ -1,20 +1,19 @@
 //! The checks that `del-node` shares with its plan.
 
-use std::io;
-
 use slotproof_model::NodeId;
 use slotproof_model::recipe::membership::{Consent, Step, leave};
 
 use super::copies::spare_last_copy;
 use super::survey::{Survey, is_address};
-use super::{failed, jobs, locked_out, quote};
+use super::{jobs, locked_out, quote};
 use crate::admin::observe::Reading;
+use crate::admin::{Result, failed};
 
 /// Returns the steps that remove a node. It does not look for jobs.
 ///
 /// # Errors
 /// When the removal could delete the last copy of a key, or would not last.
-pub(crate) fn removable(survey: &mut Survey, id: NodeId, consent: Consent) -> io::Result<Vec<Step>> {
+pub(crate) fn removable(survey: &mut Survey, id: NodeId, consent: Consent) -> Result<Vec<Step>> {
     let address = jobs::called(survey, &id);
     has_no_slots(survey, id, &address)?;
     jobs::no_last_copy_at(survey, id)?;
@@ -35,14 +34,14 @@ pub(crate) fn removable(survey: &mut Survey, id: NodeId, consent: Consent) -> io
         Some(other) if !survey.is_saved() => Err(failed(format!(
             "a node that should forget {address} does not answer, and no other node suspects it: {}. If it \
              has crashed, run this command again after the node timeout",
-            other.why.trim_end_matches('.')
+            other.why.to_string().trim_end_matches('.')
         ))),
         _ => Ok(steps),
     }
 }
 
 /// Fails if the node has slots in any view.
-fn has_no_slots(survey: &Survey, id: NodeId, address: &str) -> io::Result<()> {
+fn has_no_slots(survey: &Survey, id: NodeId, address: &str) -> Result<()> {
     let entry = &survey.entry;
     if survey.missed().any(|absent| absent.id == id) {
         return Err(failed(format!(
@@ -70,7 +69,7 @@ fn has_no_slots(survey: &Survey, id: NodeId, address: &str) -> io::Result<()> {
 
 /// Returns the name and the address of the node with this name or address, or of the only node whose
 /// name begins like this. The node need not answer.
-pub(crate) fn named(survey: &Survey, text: &str) -> io::Result<(NodeId, String)> {
+pub(crate) fn named(survey: &Survey, text: &str) -> Result<(NodeId, String)> {
     let members = survey.members.iter().map(|m| (m.id, m.address()));
     let all: Vec<(NodeId, String)> =
         members.chain(survey.absent.iter().map(|a| (a.id, a.address.clone()))).collect();

@@ -1,17 +1,16 @@
 //! Finds out how far the replacement of a node has come. The roles of the two nodes show this, so a
 //! replacement needs no record of its own and can go on after any interruption.
 
-use std::io;
-
 use slotproof_model::{Flags, NodeId};
 
 use super::health::Health;
 use super::newcomer::Newcomer;
 use super::shell::quote;
 use super::survey::{Member, Survey};
-use super::{AGREEMENT, JOINING, failed, jobs, within};
+use super::{AGREEMENT, JOINING, jobs, within};
 use crate::admin::client::{Access, Peer};
 use crate::admin::observe::Reading;
+use crate::admin::{Result, failed};
 
 /// The next step of a replacement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,7 +45,7 @@ impl Replacement {
     ///
     /// # Errors
     /// When a node does not answer, the cluster is not in order, or the new node has another place.
-    pub(crate) fn find(old: &str, new: &str, access: &Access) -> io::Result<Option<Self>> {
+    pub(crate) fn find(old: &str, new: &str, access: &Access) -> Result<Option<Self>> {
         let leaver = Member::at(old, access).map_err(|e| {
             failed(format!(
                 "{e}\nThe old node must answer. If it has failed permanently, use slotproof cluster \
@@ -96,7 +95,7 @@ impl Replacement {
 
 /// Surveys the cluster until it is in order. Nodes may have forgotten the old node already. If the new
 /// node has met the cluster, the others get time to learn of it.
-fn settled(entry: &str, (old, new): (NodeId, NodeId), has_met: bool, access: &Access) -> io::Result<Survey> {
+fn settled(entry: &str, (old, new): (NodeId, NodeId), has_met: bool, access: &Access) -> Result<Survey> {
     let mut last = None;
     let mut is_good = |waits_for_new: bool| {
         let mut survey = Survey::take(entry, access)?;
@@ -119,7 +118,7 @@ fn settled(entry: &str, (old, new): (NodeId, NodeId), has_met: bool, access: &Ac
 }
 
 /// Returns the master that has the data, and the next step.
-fn stage(survey: &Survey, old: NodeId, new: NodeId, joined: bool) -> io::Result<(Option<NodeId>, Stage)> {
+fn stage(survey: &Survey, old: NodeId, new: NodeId, joined: bool) -> Result<(Option<NodeId>, Stage)> {
     let member = |id| survey.member(&id).ok_or_else(|| failed(format!("{id} does not answer")));
     let (old, new) = (member(old)?, member(new)?);
     let source = old.master.or((!old.slots.is_empty()).then_some(old.id));

@@ -2,14 +2,14 @@
 //! `check`, `fix`, `audit` and `backup` share these judgements and their words.
 
 use std::collections::BTreeSet;
-use std::io;
 
 use slotproof_model::NodeId;
 use slotproof_model::recipe::LastCopy;
 use slotproof_model::recipe::sighting::{is_ahead_of_master, last_copy, leader};
 
-use super::{AGREEMENT, Console, Member, Survey, counted, failed, not_explored, within};
+use super::{AGREEMENT, Console, Member, Survey, counted, not_explored, within};
 use crate::admin::observe::{Link, Reading, login_obstacle};
+use crate::admin::{Result, failed};
 
 /// How to keep the keys of a [`Survivor`].
 pub(crate) const RESCUE: &str = "If its master has restarted from a complete append-only file, wait until \
@@ -95,7 +95,7 @@ pub(crate) fn stale_marks(survey: &Survey) -> Vec<StaleMarks> {
 }
 
 /// Like [`stale_marks`], after replicas have had time to apply the last SETSLOT of their masters.
-pub(crate) fn lasting_marks(survey: &Survey) -> io::Result<Vec<StaleMarks>> {
+pub(crate) fn lasting_marks(survey: &Survey) -> Result<Vec<StaleMarks>> {
     let mut marks = stale_marks(survey);
     if !marks.is_empty() {
         within(AGREEMENT, || {
@@ -111,7 +111,7 @@ pub(crate) fn lasting_marks(survey: &Survey) -> io::Result<Vec<StaleMarks>> {
 ///
 /// # Errors
 /// When a master refuses, or a slot stays open.
-pub(crate) fn close_stale_marks(console: &mut dyn Console, survey: &mut Survey) -> io::Result<()> {
+pub(crate) fn close_stale_marks(console: &mut dyn Console, survey: &mut Survey) -> Result<()> {
     for marks in lasting_marks(survey)? {
         console.step(format_args!("Sending CLUSTER SETSLOT STABLE, because {}.", marks.text));
         not_explored(console, "closing slots at a replica");
@@ -128,7 +128,7 @@ pub(crate) fn close_stale_marks(console: &mut dyn Console, survey: &mut Survey) 
 }
 
 /// Prints the slots that are open only at replicas, and returns whether there are any.
-pub(super) fn report_marks(console: &mut dyn Console, survey: &Survey) -> io::Result<bool> {
+pub(super) fn report_marks(console: &mut dyn Console, survey: &Survey) -> Result<bool> {
     let all = lasting_marks(survey)?;
     all.iter().for_each(|marks| console.warn(format_args!("The {}.", marks.text)));
     Ok(!all.is_empty())

@@ -1,8 +1,6 @@
 //! Guards the meeting of nodes that were apart. A master deletes its keys when it hears of a newer claim
 //! to its slots, and so does the old master of a replica that is elected.
 
-use std::io;
-
 use slotproof_model::SlotSet;
 use slotproof_model::recipe::membership::Consent;
 use slotproof_model::recipe::rebuild::outbid;
@@ -10,19 +8,20 @@ use slotproof_model::recipe::sighting::has_foreign_copy;
 
 use super::jobs::shown;
 use super::sightings::{self, Addresses};
-use super::{Member, failed, quote, set_of};
+use super::{Member, quote, set_of};
 use crate::admin::client::info::directive;
 use crate::admin::client::{Access, Peer};
+use crate::admin::{Error, Result, failed};
 
 const NO_FAILOVER: &str = "cluster-replica-no-failover";
 
 /// Fails if a master would delete keys that its successor lacks. With [`Consent::Older`], only a
 /// successor with fewer keys counts.
-pub(super) fn spare_masters(nodes: &Addresses, access: &Access, consent: Consent) -> io::Result<()> {
+pub(super) fn spare_masters(nodes: &Addresses, access: &Access, consent: Consent) -> Result<()> {
     if consent == Consent::Last {
         return Ok(());
     }
-    let mut masters = nodes.values().map(|it| Member::at(it, access)).collect::<io::Result<Vec<_>>>()?;
+    let mut masters = nodes.values().map(|it| Member::at(it, access)).collect::<Result<Vec<_>>>()?;
     masters.retain(Member::is_master);
     let mut claims = Vec::from_iter(masters.iter().flat_map(|it| it.slots.iter().map(u16::from)));
     claims.sort_unstable();
@@ -53,8 +52,8 @@ pub(super) fn spare_masters(nodes: &Addresses, access: &Access, consent: Consent
 pub(super) fn without_strays(
     nodes: &Addresses,
     access: &Access,
-    work: impl FnOnce() -> io::Result<()>,
-) -> io::Result<()> {
+    work: impl FnOnce() -> Result<()>,
+) -> Result<()> {
     let seen = sightings::take(nodes, access);
     let set =
         |address: &str, value| Peer::at(address, access)?.command(&["CONFIG", "SET", NO_FAILOVER, value]);
@@ -68,7 +67,7 @@ pub(super) fn without_strays(
                 held.push(address);
             }
         }
-        io::Result::Ok(())
+        Ok::<_, Error>(())
     };
     let done = hold_all().and_then(|()| work());
     held.into_iter().map(|address| set(address, "no")).fold(done, Result::and)

@@ -1,7 +1,6 @@
 //! Sorts the nodes that an operator names into members of one cluster and lone nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 
 use slotproof_model::recipe::rebuild::{Holder, missing_shard};
 use slotproof_model::{Flags, NodeId, SLOTS, Slot};
@@ -9,10 +8,11 @@ use slotproof_model::{Flags, NodeId, SLOTS, Slot};
 use super::parallel::side_by_side;
 use super::sightings::{Addresses, describe};
 use super::survey::{Pool, is_address};
-use super::{Absent, Member, Seen, Survey, failed, quote};
+use super::{Absent, Member, Seen, Survey, quote};
 use crate::admin::client::limits::MAX_NODES;
 use crate::admin::client::{Access, Peer};
 use crate::admin::observe::Reading;
+use crate::admin::{Result, failed};
 
 /// The nodes at the addresses that an operator has named.
 pub(crate) struct Roster {
@@ -27,7 +27,7 @@ pub(crate) struct Roster {
 impl Roster {
     /// # Errors
     /// When a node does not answer, or the nodes belong to several clusters.
-    pub(crate) fn take(addresses: &[String], access: &Access) -> io::Result<Self> {
+    pub(crate) fn take(addresses: &[String], access: &Access) -> Result<Self> {
         let (mut nodes, mut readings) = ask(addresses, access)?;
         let named = Addresses::from_iter(nodes.iter().map(|it| (it.id, it.address())));
         let mut survey = Survey::of_members("", access, Vec::new());
@@ -87,7 +87,7 @@ impl Roster {
 }
 
 /// Asks each node once, also if it has several of these addresses.
-fn ask(addresses: &[String], access: &Access) -> io::Result<(Vec<Member>, BTreeMap<NodeId, Reading>)> {
+fn ask(addresses: &[String], access: &Access) -> Result<(Vec<Member>, BTreeMap<NodeId, Reading>)> {
     if addresses.len() > MAX_NODES {
         return Err(failed(format!("more than {MAX_NODES} addresses are named, which is the limit")));
     }
@@ -127,7 +127,7 @@ impl Member {
     }
 
     /// Reads what decides its place in a rebuilt cluster.
-    pub(crate) fn holder(&mut self) -> io::Result<Holder> {
+    pub(crate) fn holder(&mut self) -> Result<Holder> {
         let reading = Reading::of_info(&mut self.peer)?;
         if reading.is_loading() == Some(true) {
             return Err(failed(format!(
@@ -174,7 +174,7 @@ impl Survey {
 
     /// Fails if the only node seems to be one shard of a cluster, and to have lost its `nodes.conf`. With
     /// all slots it would tell clients that the keys of the other shards do not exist.
-    pub(crate) fn is_no_lone_shard(&mut self) -> io::Result<()> {
+    pub(crate) fn is_no_lone_shard(&mut self) -> Result<()> {
         let ([node], []) = (&mut self.members[..], &self.absent[..]) else { return Ok(()) };
         if node.slots.len() == usize::from(SLOTS) {
             return Ok(());

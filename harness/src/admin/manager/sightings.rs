@@ -1,7 +1,6 @@
 //! Turns the readings of nodes into the sightings that the model judges.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::sync::Arc;
 
 use slotproof_model::NodeId;
@@ -11,6 +10,7 @@ use slotproof_model::recipe::sighting::{Sighting, Sightings, is_ahead_of_master}
 use super::parallel::side_by_side;
 use super::survey::Pool;
 use super::{Member, Survey, old_votes, set_of};
+use crate::admin::Error;
 use crate::admin::client::{Access, Peer};
 use crate::admin::observe::Reading;
 
@@ -29,7 +29,7 @@ pub(crate) fn take(nodes: &Addresses, access: &Access) -> Sightings {
         let mut member = Member::read(Peer::at(&address, &access)?, &pool)?;
         let reading = Reading::take(&mut member.peer)?;
         let is_durable = reading.is_durable(&mut member.peer)?;
-        io::Result::Ok((member.id, (member, reading, is_durable)))
+        Ok::<_, Error>((member.id, (member, reading, is_durable)))
     });
     let answers = answers.into_iter().flatten().flatten();
     let answers = BTreeMap::from_iter(answers.filter(|(id, _)| nodes.contains_key(id)));

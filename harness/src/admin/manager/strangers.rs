@@ -1,13 +1,13 @@
 //! Introduces nodes that do not know each other.
 
-use std::io;
 use std::net::{IpAddr, ToSocketAddrs};
 
 use slotproof_model::NodeId;
 
-use super::{Console, Health, JOINING, Survey, failed, within};
+use super::{Console, Health, JOINING, Survey, within};
 use crate::admin::client::Peer;
 use crate::admin::observe::Reading;
+use crate::admin::{Result, failed};
 
 /// By how much the bus port of a node is greater than its port for clients, unless it is configured.
 const BUS_OFFSET: u16 = 10_000;
@@ -17,7 +17,7 @@ pub(crate) fn introduce(
     console: &mut dyn Console,
     survey: &mut Survey,
     strangers: &[(NodeId, NodeId)],
-) -> io::Result<()> {
+) -> Result<()> {
     for (who, whom) in strangers {
         let address = survey.called(whom);
         console.step(format_args!(
@@ -32,7 +32,7 @@ pub(crate) fn introduce(
 
 /// Sends CLUSTER MEET to one member of a survey, with the address of another. If that one may refuse the
 /// first, it gets CLUSTER MEET too.
-pub(crate) fn meet(survey: &mut Survey, at: &NodeId, other: &NodeId) -> io::Result<()> {
+pub(crate) fn meet(survey: &mut Survey, at: &NodeId, other: &NodeId) -> Result<()> {
     send_meet(survey, at, other)?;
     let is_known = survey.member(other).is_some_and(|it| it.seen(at).is_some());
     if !is_known && survey.access.password.is_some() && survey.peer(other)?.may_refuse_meet()? {
@@ -41,7 +41,7 @@ pub(crate) fn meet(survey: &mut Survey, at: &NodeId, other: &NodeId) -> io::Resu
     Ok(())
 }
 
-fn send_meet(survey: &mut Survey, at: &NodeId, other: &NodeId) -> io::Result<()> {
+fn send_meet(survey: &mut Survey, at: &NodeId, other: &NodeId) -> Result<()> {
     let (ip, port) = survey.peer(other)?.for_meet()?;
     let bus = bus_port(survey, other);
     survey.peer(at)?.command(&["CLUSTER", "MEET", &ip, &port.to_string(), &bus.to_string()])
@@ -50,20 +50,20 @@ fn send_meet(survey: &mut Survey, at: &NodeId, other: &NodeId) -> io::Result<()>
 impl Peer {
     /// Whether this node, which has a password, may be a Slotproof node. It then ignores the MEET of a node
     /// that can't prove the password, such as Redis or Valkey, unless it gets CLUSTER MEET itself.
-    pub(crate) fn may_refuse_meet(&mut self) -> io::Result<bool> {
+    pub(crate) fn may_refuse_meet(&mut self) -> Result<bool> {
         let reading = Reading::take_sections(self, &["server"])?;
         Ok(reading.is_slotproof() || reading.field("redis_version").is_none())
     }
 
     /// Like [`Self::for_nodes`], with an IP address in any case, because CLUSTER MEET takes no name.
-    pub(crate) fn for_meet(&mut self) -> io::Result<(String, u16)> {
+    pub(crate) fn for_meet(&mut self) -> Result<(String, u16)> {
         let (host, port) = self.for_nodes()?;
         Ok((self.numeric(&host)?, port))
     }
 
     /// Returns an IP address for the host that the node announces. The address of this connection is
     /// preferred, and stands in for a name that cannot be resolved here.
-    pub(super) fn numeric(&mut self, host: &str) -> io::Result<String> {
+    pub(super) fn numeric(&mut self, host: &str) -> Result<String> {
         if host.parse::<IpAddr>().is_ok() {
             return Ok(host.into());
         }

@@ -2,7 +2,6 @@
 //! nodes say about it is compared.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
-use std::io;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -11,12 +10,12 @@ use slotproof_model::recipe::membership::neediest_master;
 use slotproof_model::{Address, Flags, NodeId, SLOTS, Saved, SavedNode, Slot, SlotSet};
 
 use super::Move;
-use super::outside::Outsider;
 use super::parallel::side_by_side;
 use crate::admin::client::limits::MAX_NODES;
 use crate::admin::client::{Access, Origin, Peer};
 use crate::admin::observe::Reading;
 use crate::admin::resp::split_address;
+use crate::admin::{Error, Outsider, Result, failed};
 
 /// How often [`Survey::take`] asks nodes that were found in the last answers.
 const MAX_WAVES: usize = 4;
@@ -79,7 +78,7 @@ pub struct Absent {
     /// Whether it owns slots, according to other nodes, that no other node has taken over.
     pub has_slots: bool,
     /// Why it could not be asked.
-    pub why: String,
+    pub why: Error,
 }
 
 /// The state of a cluster at the time of the survey.
@@ -124,22 +123,20 @@ impl Seen {
     }
 
     /// Connects to the node and asks it about itself. An error says why this failed.
-    fn reach(&self, access: &Access, pool: &Pool) -> io::Result<Member> {
+    fn reach(&self, access: &Access, pool: &Pool) -> Result<Member> {
         let Address { ip, port, .. } = &self.address;
         if ip.is_empty() || self.flags.any(Flags::NOADDR) {
-            return Err(io::Error::other(format!("the address of {} is not known", self.id)));
+            return Err(failed(format!("the address of {} is not known", self.id)));
         }
         let member = Peer::open(ip, *port, access).and_then(|peer| Member::read(peer, pool));
-        let name = member.as_ref().map_or_else(|e| Outsider::of(e)?.id, |member| Some(member.id));
+        let name = member.as_ref().map_or_else(|e| e.outsider()?.id, |member| Some(member.id));
         match name.filter(|name| *name != self.id) {
-            Some(other) => {
-                Err(io::Error::other(format!("{}: another node answers there, {other}", self.at())))
-            }
+            Some(other) => Err(failed(format!("{}: another node answers there, {other}", self.at()))),
             None => member,
         }
     }
 
-    fn absent(&self, why: String, has_slots: bool) -> Absent {
+    fn absent(&self, why: Error, has_slots: bool) -> Absent {
         Absent {
             id: self.id,
             host: self.address.ip.to_string(),
@@ -164,11 +161,11 @@ fn limit(access: &Access) -> Duration {
 
 impl Member {
     /// Asks a node about itself.
-    pub(super) fn read(mut peer: Peer, pool: &Pool) -> io::Result<Self> {
+    pub(super) fn read(mut peer: Peer, pool: &Pool) -> Result<Self> {
         let seen = match peer.view() {
             Ok(view) => view.saved,
             Err(e) if peer.is_connected() => match Outsider::ask(&mut peer) {
-                Some(outsider) => return Err(io::Error::other(outsider)),
+                Some(outsider) => return Err(outsider),
                 // It may have joined between the two questions.
                 None if peer.is_connected() => peer.view()?.saved,
                 None => return Err(e),
@@ -179,9 +176,9 @@ impl Member {
     }
 
     /// Returns the node that has this view.
-    pub(super) fn of(seen: Saved, mut peer: Peer, pool: &Pool) -> io::Result<Self> {
+    pub(super) fn of(seen: Saved, mut peer: Peer, pool: &Pool) -> Result<Self> {
         let me = seen.nodes.iter().find(|n| n.id == seen.me).cloned();
-        let me = me.ok_or_else(|| io::Error::other(format!("{}: does not list itself", peer.address())))?;
+        let me = me.ok_or_else(|| failed(format!("{}: does not list itself", peer.address())))?;
         if !me.address.ip.is_empty() && me.address.port != 0 {
             peer.known_as = Some((me.address.ip.to_string(), me.address.port));
         }
@@ -200,7 +197,7 @@ impl Member {
     }
 
     /// Asks the node at `host:port` about itself.
-    pub(crate) fn at(address: &str, access: &Access) -> io::Result<Self> {
+    pub(crate) fn at(address: &str, access: &Access) -> Result<Self> {
         Self::read(Peer::at(address, access)?, &Pool::default())
     }
 
@@ -256,48 +253,34 @@ impl Survey {
     /// # Errors
     /// When that node cannot be asked. Other nodes that cannot be asked are listed in `absent`.
     /// Also when the nodes name more than 4096 nodes.
-    pub fn take(entry: &str, access: &Access) -> io::Result<Self> {
-        Self::with_outsiders(entry, access).map(|(survey, _)| survey)
-    }
-
-    /// Like [`Self::take`]. Also returns those of the absent nodes that run and stay out of the cluster.
-    pub(crate) fn with_outsiders(
-        entry: &str,
-        access: &Access,
-    ) -> io::Result<(Self, BTreeMap<NodeId, Outsider>)> {
+    pub fn take(entry: &str, access: &Access) -> Result<Self> {
         let pool = Pool::default();
         let (words, shared) = ((entry.to_string(), access.clone()), Arc::clone(&pool));
         let first = side_by_side(vec![words], limit(access), move |(entry, access)| {
             Member::read(Peer::at(&entry, &access)?, &shared)
         });
         let first = first.into_iter().next().flatten();
-        let first = first.unwrap_or_else(|| Err(io::Error::other(format!("{entry}: no reply in time"))))?;
+        let first = first.unwrap_or_else(|| Err(failed(format!("{entry}: no reply in time"))))?;
         let mut named = BTreeSet::from([first.id]);
         let mut wave = unheard(&first.view, &mut named);
-        let (mut members, mut silent, mut outsiders) = (Vec::new(), Vec::new(), BTreeMap::new());
+        let (mut members, mut silent) = (Vec::new(), Vec::new());
         for _ in 0..MAX_WAVES {
             let (shared, access) = (Arc::clone(&pool), access.clone());
             let reached =
                 side_by_side(wave.clone(), limit(&access), move |node| node.reach(&access, &shared));
             let mut next = Vec::new();
             for (node, reached) in wave.iter().zip(reached) {
-                match reached
-                    .unwrap_or_else(|| Err(io::Error::other(format!("{}: no reply in time", node.at()))))
-                {
+                match reached.unwrap_or_else(|| Err(failed(format!("{}: no reply in time", node.at())))) {
                     Ok(member) => {
                         next.extend(unheard(&member.view, &mut named));
                         members.push(member);
                     }
-                    Err(e) => {
-                        let outsider = Outsider::of(&e).map(|it| it.clone().named(node.id));
-                        outsiders.extend(outsider.map(|it| (node.id, it)));
-                        silent.push((node.clone(), e.to_string()));
-                    }
+                    Err(e) => silent.push((node.clone(), e)),
                 }
                 if named.len() > MAX_NODES {
                     let text =
                         format!("the nodes of {entry} name more than {MAX_NODES} nodes, which is the limit");
-                    return Err(io::Error::other(text));
+                    return Err(failed(text));
                 }
             }
             wave = next;
@@ -307,11 +290,11 @@ impl Survey {
                 "{} was not asked: only a chain of more than {MAX_WAVES} nodes leads to it",
                 node.at()
             );
-            silent.push((node, why));
+            silent.push((node, failed(why)));
         }
         members.sort_by_key(|m| (m.peer.host.clone(), m.peer.port));
         members.insert(0, first);
-        Ok((Self::of(entry.to_string(), access.clone(), members, silent), outsiders))
+        Ok(Self::of(entry.to_string(), access.clone(), members, silent))
     }
 
     /// Returns the survey of these members. Each silent node comes with the reason.
@@ -319,7 +302,7 @@ impl Survey {
         entry: String,
         access: Access,
         members: Vec<Member>,
-        silent: Vec<(Seen, String)>,
+        silent: Vec<(Seen, Error)>,
     ) -> Self {
         let mut survey = Self { entry, access, members, absent: Vec::new() };
         let uncovered = survey.uncovered();
@@ -347,7 +330,7 @@ impl Survey {
     ///
     /// # Errors
     /// As [`Survey::take`].
-    pub(crate) fn again(&self) -> io::Result<Self> {
+    pub(crate) fn again(&self) -> Result<Self> {
         Self::take(&self.entry, &self.access)
     }
 
@@ -355,10 +338,10 @@ impl Survey {
     ///
     /// # Errors
     /// When a master has such keys, or does not tell whether it has.
-    pub(crate) fn uses_one_database(&mut self) -> io::Result<()> {
+    pub(crate) fn uses_one_database(&mut self) -> Result<()> {
         match self.last_databases()?.pop_first() {
             None => Ok(()),
-            Some((master, database)) => Err(io::Error::other(format!(
+            Some((master, database)) => Err(failed(format!(
                 "{} has keys in database {database}. These commands would move only those of database 0, so nothing is \
                  done. slotproof cluster fix moves all of them",
                 self.called(&master)
@@ -370,11 +353,11 @@ impl Survey {
     ///
     /// # Errors
     /// When a master does not tell. Keys that a move does not know of would be deleted with their slot.
-    pub(crate) fn last_databases(&mut self) -> io::Result<BTreeMap<NodeId, u32>> {
+    pub(crate) fn last_databases(&mut self) -> Result<BTreeMap<NodeId, u32>> {
         let mut last = BTreeMap::new();
         for member in self.members.iter_mut().filter(|m| m.is_master()) {
             let info = Reading::take_sections(&mut member.peer, &["keyspace"])?.info.map_err(|why| {
-                io::Error::other(format!(
+                failed(format!(
                     "it is not known whether {} has keys outside database 0, so nothing is done: {why}",
                     member.address()
                 ))
@@ -385,7 +368,7 @@ impl Survey {
     }
 
     /// Fails unless each node of a target's shard has the databases that its sources use.
-    pub(crate) fn require_databases(&mut self, moves: &[Move]) -> io::Result<()> {
+    pub(crate) fn require_databases(&mut self, moves: &[Move]) -> Result<()> {
         let last = self.last_databases()?;
         let needs = moves.iter().filter_map(|it| Some((it.from, it.to, *last.get(&it.from)?)));
         for (from, to, database) in BTreeSet::from_iter(needs) {
@@ -437,13 +420,13 @@ impl Survey {
     }
 
     /// Returns an error about the nodes that do not answer, if there are any. It says what to do.
-    pub(crate) fn all_answer(&self) -> io::Result<()> {
+    pub(crate) fn all_answer(&self) -> Result<()> {
         let [first, others @ ..] = &self.absent[..] else { return Ok(()) };
         let which = match others.len() {
             0 => "a node does not answer: ".to_string(),
             more => format!("{} nodes of the cluster do not answer, for example ", more + 1),
         };
-        Err(io::Error::other(format!("{which}{}\n{}", first.why, self.ways_back())))
+        Err(failed(format!("{which}{}\n{}", first.why, self.ways_back())))
     }
 
     /// Says what an operator can do about nodes that do not answer.
@@ -466,16 +449,16 @@ impl Survey {
     ///
     /// # Errors
     /// When no node with that name answers.
-    pub(crate) fn peer(&mut self, id: &NodeId) -> io::Result<&mut Peer> {
+    pub(crate) fn peer(&mut self, id: &NodeId) -> Result<&mut Peer> {
         let found = self.members.iter_mut().find(|m| m.id == *id);
-        found.map(|m| &mut m.peer).ok_or_else(|| io::Error::other(format!("{id} does not answer")))
+        found.map(|m| &mut m.peer).ok_or_else(|| failed(format!("{id} does not answer")))
     }
 
     /// Like [`Self::peer`], for two different members.
-    pub(crate) fn peers(&mut self, ids: [NodeId; 2]) -> io::Result<[&mut Peer; 2]> {
+    pub(crate) fn peers(&mut self, ids: [NodeId; 2]) -> Result<[&mut Peer; 2]> {
         let positions = ids.map(|id| self.members.iter().position(|m| m.id == id).unwrap_or(usize::MAX));
         let both = self.members.get_disjoint_mut(positions).map(|both| both.map(|m| &mut m.peer));
-        both.map_err(|_| io::Error::other(format!("{} or {} does not answer", ids[0], ids[1])))
+        both.map_err(|_| failed(format!("{} or {} does not answer", ids[0], ids[1])))
     }
 
     /// Finds a member by its name, by its address, or by the beginning of its name if only one name

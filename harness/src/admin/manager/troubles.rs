@@ -1,13 +1,13 @@
 //! Reads the state of each slot from a survey, as the recipes of repairs take it.
 
 use std::collections::BTreeMap;
-use std::io;
 
 use slotproof_model::recipe::{Masters, Trouble};
 use slotproof_model::{NodeId, SLOTS, Slot};
 
 use super::hidden::Hidden;
 use super::{Health, Member, Survey};
+use crate::admin::Result;
 
 /// For some slots, the masters that hold keys of them, with the number of keys.
 pub(crate) type Holders = BTreeMap<u16, Vec<(NodeId, usize)>>;
@@ -16,7 +16,7 @@ pub(crate) type Holders = BTreeMap<u16, Vec<(NodeId, usize)>>;
 ///
 /// # Errors
 /// When a master does not answer, or its answer is invalid.
-pub(crate) fn holders(survey: &mut Survey, hidden: &Hidden, slots: &[u16]) -> io::Result<Holders> {
+pub(crate) fn holders(survey: &mut Survey, hidden: &Hidden, slots: &[u16]) -> Result<Holders> {
     let mut all: Holders = slots.iter().map(|slot| (*slot, Vec::new())).collect();
     for member in survey.members.iter_mut().filter(|m| m.is_master()) {
         for (slot, keys) in member.peer.keys_in_slots(slots)? {

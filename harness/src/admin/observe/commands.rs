@@ -2,9 +2,9 @@
 //! redirected one.
 
 use std::collections::BTreeMap;
-use std::io;
 
 use super::Reading;
+use crate::admin::Result;
 use crate::admin::client::Peer;
 use crate::admin::client::info::{Told, refusal};
 use crate::admin::resp::Value;
@@ -16,7 +16,7 @@ const CATEGORIES: usize = 6;
 pub(crate) type Commands = BTreeMap<String, Vec<String>>;
 
 /// Returns those of these commands that a node has.
-pub(crate) fn described(peer: &mut Peer, names: Vec<&str>) -> io::Result<Told<Commands>> {
+pub(crate) fn described(peer: &mut Peer, names: Vec<&str>) -> Result<Told<Commands>> {
     if names.is_empty() {
         return Ok(Ok(Commands::new()));
     }
@@ -35,7 +35,7 @@ pub(crate) fn described(peer: &mut Peer, names: Vec<&str>) -> io::Result<Told<Co
 
 /// Counts the writes that a node has executed, also those without an effect. The commands that
 /// move keys do not count.
-pub(crate) fn count_writes(peer: &mut Peer) -> io::Result<Told<u64>> {
+pub(crate) fn count_writes(peer: &mut Peer) -> Result<Told<u64>> {
     let counters = match Reading::take_sections(peer, &["commandstats"])?.info {
         Ok(counters) => counters,
         Err(why) => return Ok(Err(why)),
@@ -49,7 +49,7 @@ pub(crate) fn count_writes(peer: &mut Peer) -> io::Result<Told<u64>> {
 }
 
 /// Counts the requests that a node has not executed because it lacks their keys in a slot that it migrates.
-pub(crate) fn count_redirections(peer: &mut Peer) -> io::Result<Told<u64>> {
+pub(crate) fn count_redirections(peer: &mut Peer) -> Result<Told<u64>> {
     Ok(Reading::take_sections(peer, &["errorstats"])?.info.map(|counters| {
         let count = |name| counters.field(name)?.strip_prefix("count=")?.parse().ok();
         ["errorstat_ASK", "errorstat_TRYAGAIN"].into_iter().filter_map(count).fold(0, u64::wrapping_add)

@@ -5,13 +5,11 @@
 //! contents are compared, depending on the type.
 
 use std::fmt;
-use std::io;
 
 use crate::admin::client::{Peer, short};
 use crate::admin::resp::Value;
+use crate::admin::{Error, Result};
 
-/// A client has deleted or replaced the key between two requests, so the comparison begins again.
-const CHANGED: io::ErrorKind = io::ErrorKind::ResourceBusy;
 const MAX_ATTEMPTS: usize = 20;
 
 /// Describes the value of a key at a node.
@@ -42,10 +40,11 @@ pub(crate) enum Compared {
     Different(Held, Held),
 }
 
-pub(crate) fn compare(here: &mut Peer, there: &mut Peer, key: &[u8]) -> io::Result<Compared> {
+pub(crate) fn compare(here: &mut Peer, there: &mut Peer, key: &[u8]) -> Result<Compared> {
     for _ in 1..MAX_ATTEMPTS {
         match compare_once(here, there, key) {
-            Err(e) if e.kind() == CHANGED => {}
+            // The comparison begins again.
+            Err(Error::KeyChanged(_)) => {}
             compared => return compared,
         }
     }
@@ -54,7 +53,7 @@ pub(crate) fn compare(here: &mut Peer, there: &mut Peer, key: &[u8]) -> io::Resu
 
 impl Peer {
     /// Whether this node has each key of another one with an equal value, in the selected database.
-    pub(crate) fn has_all_keys_of(&mut self, other: &mut Self) -> io::Result<bool> {
+    pub(crate) fn has_all_keys_of(&mut self, other: &mut Self) -> Result<bool> {
         const KEYS_AT_ONCE: usize = 64;
         let mut cursor = None;
         while let Some(keys) = other.scan(&mut cursor)? {
@@ -76,7 +75,7 @@ impl Peer {
     }
 }
 
-fn compare_once(here: &mut Peer, there: &mut Peer, key: &[u8]) -> io::Result<Compared> {
+fn compare_once(here: &mut Peer, there: &mut Peer, key: &[u8]) -> Result<Compared> {
     let (Some(mine), Some(its)) = (dump(here, key)?, dump(there, key)?) else { return Ok(Compared::Alone) };
     if mine == its {
         return Ok(Compared::Equal);
@@ -94,7 +93,7 @@ fn compare_once(here: &mut Peer, there: &mut Peer, key: &[u8]) -> io::Result<Com
 
 /// Returns the DUMP of a key, or `None` if the node does not have it. The RDB version and the
 /// checksum at the end are removed, because they depend on the server.
-fn dump(node: &mut Peer, key: &[u8]) -> io::Result<Option<Vec<u8>>> {
+fn dump(node: &mut Peer, key: &[u8]) -> Result<Option<Vec<u8>>> {
     let words: [&[u8]; 2] = [b"DUMP", key];
     match node.call_asking(&words)? {
         Value::Nil => Ok(None),
@@ -109,7 +108,7 @@ fn dump(node: &mut Peer, key: &[u8]) -> io::Result<Option<Vec<u8>>> {
 }
 
 /// Sends a request about a key that the node has just had.
-fn read(node: &mut Peer, words: &[&[u8]]) -> io::Result<Value> {
+fn read(node: &mut Peer, words: &[&[u8]]) -> Result<Value> {
     let reply = node.call_asking(words)?;
     let has_changed = match &reply {
         Value::Nil | Value::Int(-2) => true,
@@ -118,15 +117,15 @@ fn read(node: &mut Peer, words: &[&[u8]]) -> io::Result<Value> {
         _ => false,
     };
     match has_changed {
-        true => Err(io::Error::new(
-            CHANGED,
-            node.wrong("a key at two nodes", &"it changes during each comparison"),
-        )),
+        true => {
+            Err(node
+                .about("a key at two nodes", Error::KeyChanged("it changes during each comparison".into())))
+        }
         false => Ok(reply),
     }
 }
 
-fn kind(node: &mut Peer, key: &[u8]) -> io::Result<String> {
+fn kind(node: &mut Peer, key: &[u8]) -> Result<String> {
     let words: [&[u8]; 2] = [b"TYPE", key];
     match read(node, &words)? {
         Value::Status(kind) => Ok(short(&kind)),
@@ -136,7 +135,7 @@ fn kind(node: &mut Peer, key: &[u8]) -> io::Result<String> {
 
 /// Returns the elements of a value in an order that does not depend on its encoding. Returns `None`
 /// for types that consist of more than their elements.
-fn content(node: &mut Peer, kind: &str, key: &[u8]) -> io::Result<Option<Vec<Vec<u8>>>> {
+fn content(node: &mut Peer, kind: &str, key: &[u8]) -> Result<Option<Vec<Vec<u8>>>> {
     let (words, pairs, ordered): (Vec<&[u8]>, bool, bool) = match kind {
         "string" => (vec![b"GET", key], false, true),
         "list" => (vec![b"LRANGE", key, b"0", b"-1"], false, true),
@@ -178,7 +177,7 @@ fn unify_scores(members_and_scores: &mut [Vec<u8>]) {
     }
 }
 
-fn held(node: &mut Peer, kind: String, key: &[u8], dump: &[u8]) -> io::Result<Held> {
+fn held(node: &mut Peer, kind: String, key: &[u8], dump: &[u8]) -> Result<Held> {
     let words: [&[u8]; 2] = [b"PTTL", key];
     let ttl_ms = match read(node, &words)? {
         Value::Int(ms) => ms,
@@ -215,9 +214,9 @@ mod tests {
     }
 
     #[test]
-    fn a_client_may_delete_the_key_between_any_two_requests() -> io::Result<()> {
+    fn a_client_may_delete_the_key_between_any_two_requests() -> Result<()> {
         let listener = std::net::TcpListener::bind("127.0.0.1:0")?;
-        let node = |replies: &[&str]| -> io::Result<_> {
+        let node = |replies: &[&str]| -> Result<_> {
             let peer = Peer::open("127.0.0.1", listener.local_addr()?.port(), &Access::default())?;
             let mut server = listener.accept()?.0;
             server.write_all(format!("+OK\r\n{}\r\n", replies.join("\r\n+OK\r\n")).as_bytes())?;

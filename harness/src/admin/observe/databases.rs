@@ -1,14 +1,14 @@
 //! The databases beside 0 that a cluster of Valkey 9 can have. A slot has keys in each of them.
 
 use std::collections::BTreeMap;
-use std::io;
 
 use super::Reading;
 use crate::admin::client::Peer;
+use crate::admin::{Result, failed};
 
 impl Peer {
     /// Returns 0, and each other database that is known to have keys.
-    pub(crate) fn databases(&mut self) -> io::Result<Vec<u32>> {
+    pub(crate) fn databases(&mut self) -> Result<Vec<u32>> {
         let mut all = vec![0];
         if self.may_have_databases() {
             let info = Reading::take_sections(self, &["keyspace"])?.info;
@@ -21,8 +21,8 @@ impl Peer {
     pub(crate) fn in_database<T>(
         &mut self,
         database: u32,
-        work: impl FnOnce(&mut Self) -> io::Result<T>,
-    ) -> io::Result<T> {
+        work: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<T> {
         let before = self.database();
         let ended = self.select(database).and_then(|()| work(self));
         self.return_to(before);
@@ -32,8 +32,8 @@ impl Peer {
     /// Adds up the keys of slots that `count` finds in each database.
     pub(super) fn count_in_each_database(
         &mut self,
-        count: impl Fn(&mut Self) -> io::Result<BTreeMap<u16, usize>>,
-    ) -> io::Result<BTreeMap<u16, usize>> {
+        count: impl Fn(&mut Self) -> Result<BTreeMap<u16, usize>>,
+    ) -> Result<BTreeMap<u16, usize>> {
         let mut held: BTreeMap<u16, usize> = BTreeMap::new();
         for database in self.databases()? {
             for (slot, keys) in self.in_database(database, &count)? {
@@ -44,9 +44,9 @@ impl Peer {
     }
 
     /// Fails unless the node has a database in which `source` has keys.
-    pub(crate) fn require_database(&mut self, database: u32, source: &str) -> io::Result<()> {
+    pub(crate) fn require_database(&mut self, database: u32, source: &str) -> Result<()> {
         self.in_database(database, |_| Ok(())).map_err(|e| match self.is_connected() {
-            true => io::Error::other(format!(
+            true => failed(format!(
                 "{source} has keys in database {database}, which another node of the move refuses ({e}). Each slot can \
                  get keys there, so all nodes of the target's shard need Valkey 9 with enough cluster-databases, and your user needs +select"
             )),

@@ -1,9 +1,9 @@
 //! What the files of a node keep if it restarts.
 
-use std::io;
 use std::time::Duration;
 
 use super::Reading;
+use crate::admin::Result;
 use crate::admin::client::Peer;
 
 /// The values of `appendfsync`, from the least durable one.
@@ -35,7 +35,7 @@ pub(crate) struct Policy {
 impl Policy {
     /// # Errors
     /// When the connection fails.
-    pub(crate) fn read(peer: &mut Peer) -> io::Result<Self> {
+    pub(crate) fn read(peer: &mut Peer) -> Result<Self> {
         let value = peer.directive("appendfsync")?;
         let all = [Fsync::No, Fsync::Everysec, Fsync::Always];
         // With `auto`, a Slotproof node syncs each write that it acknowledges as a master.
@@ -78,7 +78,7 @@ impl Reading {
     ///
     /// # Errors
     /// When the connection fails.
-    pub(crate) fn relies_on_snapshots(&self, peer: &mut Peer) -> io::Result<Option<bool>> {
+    pub(crate) fn relies_on_snapshots(&self, peer: &mut Peer) -> Result<Option<bool>> {
         if self.has_aof() == Some(true) {
             return Ok(Some(false));
         }
@@ -97,7 +97,7 @@ impl Reading {
     ///
     /// # Errors
     /// When the connection fails.
-    pub(crate) fn is_durable(&self, peer: &mut Peer) -> io::Result<bool> {
+    pub(crate) fn is_durable(&self, peer: &mut Peer) -> Result<bool> {
         Ok(self.has_aof() == Some(true) && !self.awaits_rewrite() && Policy::read(peer)?.always_syncs)
     }
 }

@@ -1,10 +1,10 @@
 //! Counts and lists the keys that a node holds of some slots.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 
 use slotproof_model::{Slot, SlotSet, key_slot};
 
+use crate::admin::Result;
 use crate::admin::client::Peer;
 use crate::admin::resp::Value;
 
@@ -21,7 +21,7 @@ impl Peer {
     ///
     /// # Errors
     /// As [`Self::count`].
-    pub(crate) fn shown_keys(&mut self) -> io::Result<usize> {
+    pub(crate) fn shown_keys(&mut self) -> Result<usize> {
         if self.shows_no_keys { Ok(0) } else { self.size() }
     }
 
@@ -29,7 +29,7 @@ impl Peer {
     ///
     /// # Errors
     /// As [`Self::count`].
-    pub(crate) fn keys_in_slot(&mut self, slot: u16) -> io::Result<usize> {
+    pub(crate) fn keys_in_slot(&mut self, slot: u16) -> Result<usize> {
         Ok(self.keys_in_slots(&[slot])?.remove(&slot).unwrap_or(0))
     }
 
@@ -38,7 +38,7 @@ impl Peer {
     ///
     /// # Errors
     /// As [`Self::count`].
-    pub(crate) fn keys_in_slots(&mut self, slots: &[u16]) -> io::Result<BTreeMap<u16, usize>> {
+    pub(crate) fn keys_in_slots(&mut self, slots: &[u16]) -> Result<BTreeMap<u16, usize>> {
         if slots.is_empty() {
             return Ok(BTreeMap::new());
         }
@@ -46,7 +46,7 @@ impl Peer {
     }
 
     /// Like [`Self::keys_in_slots`], for the selected database.
-    pub(crate) fn keys_in_database(&mut self, slots: &[u16]) -> io::Result<BTreeMap<u16, usize>> {
+    pub(crate) fn keys_in_database(&mut self, slots: &[u16]) -> Result<BTreeMap<u16, usize>> {
         let few = if slots.len() > BATCH { self.slots_of_few_keys() } else { None };
         let slots: Vec<u16> =
             slots.iter().copied().filter(|slot| few.as_ref().is_none_or(|few| few.contains(slot))).collect();
@@ -55,12 +55,12 @@ impl Peer {
 
     /// Like [`Self::keys_in_slots`], and also counts the keys of an import of Valkey, which DBSIZE and
     /// SCAN leave out.
-    pub(crate) fn keys_in_each(&mut self, slots: &SlotSet) -> io::Result<BTreeMap<u16, usize>> {
+    pub(crate) fn keys_in_each(&mut self, slots: &SlotSet) -> Result<BTreeMap<u16, usize>> {
         let slots = Vec::from_iter(slots.iter().map(u16::from));
         self.count_in_each_database(|peer| peer.count_each(&slots))
     }
 
-    fn count_each(&mut self, slots: &[u16]) -> io::Result<BTreeMap<u16, usize>> {
+    fn count_each(&mut self, slots: &[u16]) -> Result<BTreeMap<u16, usize>> {
         let mut held = BTreeMap::new();
         for batch in if self.shows_no_keys { &[] } else { slots }.chunks(BATCH) {
             let words = |slot: &u16| vec!["CLUSTER".into(), "COUNTKEYSINSLOT".into(), slot.to_string()];
@@ -106,12 +106,12 @@ impl Peer {
     ///
     /// # Errors
     /// When the reply is no list of keys of that slot.
-    pub(crate) fn some_keys(&mut self, slot: u16, most: usize) -> io::Result<Vec<Vec<u8>>> {
+    pub(crate) fn some_keys(&mut self, slot: u16, most: usize) -> Result<Vec<Vec<u8>>> {
         Ok(self.some_keys_of(&[slot], most)?.pop().unwrap_or_default())
     }
 
     /// Returns at most `most` keys of each of these slots, in the order of the slots.
-    pub(crate) fn some_keys_of(&mut self, slots: &[u16], most: usize) -> io::Result<Vec<Vec<Vec<u8>>>> {
+    pub(crate) fn some_keys_of(&mut self, slots: &[u16], most: usize) -> Result<Vec<Vec<Vec<u8>>>> {
         let words =
             |slot: &u16| vec!["CLUSTER".into(), "GETKEYSINSLOT".into(), slot.to_string(), most.to_string()];
         let requests: Vec<Vec<String>> = slots.iter().map(words).collect();

@@ -1,7 +1,6 @@
 //! Finds out whether one node can log in at another, as a replica or as the source of a job.
 
-use std::io;
-
+use crate::admin::Result;
 use crate::admin::client::info::{Told, directive};
 use crate::admin::client::{Peer, short};
 use crate::admin::resp::Value;
@@ -19,7 +18,7 @@ impl Login {
     ///
     /// # Errors
     /// When a node does not answer.
-    pub(crate) fn attempt(from: &mut Peer, to: &mut Peer, [auth, user]: [&str; 2]) -> io::Result<Told<Self>> {
+    pub(crate) fn attempt(from: &mut Peer, to: &mut Peer, [auth, user]: [&str; 2]) -> Result<Told<Self>> {
         let password = match directive(from, auth)? {
             Ok(password) => password,
             Err(why) => return Ok(Err(why)),
@@ -56,7 +55,7 @@ impl Login {
 ///
 /// # Errors
 /// When a node does not answer.
-pub(crate) fn login_obstacle(replica: &mut Peer, master: &mut Peer) -> io::Result<Option<String>> {
+pub(crate) fn login_obstacle(replica: &mut Peer, master: &mut Peer) -> Result<Option<String>> {
     let user = match Login::attempt(replica, master, ["masterauth", "masteruser"])? {
         Ok(Login::As(user)) => user,
         Ok(Login::Refused(why)) => return Ok(Some(why)),

@@ -1,8 +1,7 @@
 //! Finds out whether a node would execute a command, without letting it have an effect.
 
-use std::io;
-
 use super::described;
+use crate::admin::Result;
 use crate::admin::client::Peer;
 use crate::admin::resp::Value;
 
@@ -26,7 +25,7 @@ fn probe(name: &str) -> Vec<&str> {
 
 /// Returns those of these commands that a node lacks or denies, each with its reply. A name has the
 /// form `cluster|meet`, and `exec` must follow `multi`.
-pub(crate) fn refused<'a>(peer: &mut Peer, names: &[&'a str]) -> io::Result<Vec<(&'a str, Value)>> {
+pub(crate) fn refused<'a>(peer: &mut Peer, names: &[&'a str]) -> Result<Vec<(&'a str, Value)>> {
     let replies = peer.call_all(&Vec::from_iter(names.iter().map(|name| probe(name))))?;
     // The user may lack the key of a probe, and still have all keys that exist.
     let is_denied =
@@ -41,7 +40,7 @@ pub(crate) fn refused<'a>(peer: &mut Peer, names: &[&'a str]) -> io::Result<Vec<
 
 /// Whether the node says that it has these commands and allows them. Unlike [`refused`], this counts
 /// no error at the node, and does not wait for the end of a pause.
-pub(crate) fn are_granted(peer: &mut Peer, user: &str, names: &[&str]) -> io::Result<bool> {
+pub(crate) fn are_granted(peer: &mut Peer, user: &str, names: &[&str]) -> Result<bool> {
     let requests =
         Vec::from_iter(names.iter().map(|name| [vec!["ACL", "DRYRUN", user], probe(name)].concat()));
     let is_allowed =
@@ -50,7 +49,7 @@ pub(crate) fn are_granted(peer: &mut Peer, user: &str, names: &[&str]) -> io::Re
 }
 
 /// Returns those of these commands that a node is known not to have, whoever sends them.
-pub(crate) fn absent<'a>(peer: &mut Peer, names: &[&'a str]) -> io::Result<Vec<&'a str>> {
+pub(crate) fn absent<'a>(peer: &mut Peer, names: &[&'a str]) -> Result<Vec<&'a str>> {
     let known = described(peer, names.to_vec())?;
     Ok(names.iter().copied().filter(|name| known.as_ref().is_ok_and(|it| !it.contains_key(*name))).collect())
 }

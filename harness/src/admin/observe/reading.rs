@@ -1,12 +1,11 @@
 //! Takes the reading of a node, and tells its program, its keys and whether it serves.
 
-use std::io;
-
 use slotproof_model::rules::{Product, Rules, Version};
 
 use crate::admin::client::Peer;
 use crate::admin::client::info::{Info, Told};
 use crate::admin::resp::Value;
+use crate::admin::{Result, failed};
 
 /// What a node has reported at one moment. The default is that of a node which was not asked.
 #[derive(Clone, Debug)]
@@ -31,13 +30,13 @@ impl Reading {
     ///
     /// # Errors
     /// When the connection fails. A refused request is no error.
-    pub(crate) fn take(peer: &mut Peer) -> io::Result<Self> {
+    pub(crate) fn take(peer: &mut Peer) -> Result<Self> {
         let own = Self::take_sections(peer, &[])?;
         Ok(Self { cluster: Info::ask(peer, &["CLUSTER", "INFO"])?, ..own })
     }
 
     /// Sends only INFO, for these sections or else the default ones. All other facts are unknown.
-    pub(crate) fn take_sections(peer: &mut Peer, sections: &[&str]) -> io::Result<Self> {
+    pub(crate) fn take_sections(peer: &mut Peer, sections: &[&str]) -> Result<Self> {
         let words = Info::request(sections);
         let reply = peer.call(&words)?;
         let info = Info::of(&reply).map_err(|why| format!("{}: {why}", words.join(" ")));
@@ -46,15 +45,15 @@ impl Reading {
     }
 
     /// Sends only INFO, which is [required](Self::required).
-    pub(crate) fn of_info(peer: &mut Peer) -> io::Result<Self> {
+    pub(crate) fn of_info(peer: &mut Peer) -> Result<Self> {
         Self::take_sections(peer, &[])?.required(peer)
     }
 
     /// Turns a refused INFO into an error, for a caller that cannot go on without it.
-    pub(crate) fn required(self, peer: &Peer) -> io::Result<Self> {
+    pub(crate) fn required(self, peer: &Peer) -> Result<Self> {
         match &self.info {
             Ok(_) => Ok(self),
-            Err(why) => Err(io::Error::other(format!("{}: {why}", peer.address()))),
+            Err(why) => Err(failed(format!("{}: {why}", peer.address()))),
         }
     }
 
@@ -91,13 +90,13 @@ impl Reading {
 
     /// Returns the value of `cluster-rules` of a Slotproof node. Only the hardened rules have the
     /// hand-over, so its fields show them without CONFIG.
-    pub(crate) fn cluster_rules(&self, peer: &mut Peer) -> io::Result<Option<String>> {
+    pub(crate) fn cluster_rules(&self, peer: &mut Peer) -> Result<Option<String>> {
         let told = if self.is_slotproof() { peer.directive("cluster-rules")? } else { None };
         Ok(told.or_else(|| self.field("handover_version").map(|_| "hardened".into())))
     }
 
     /// Returns the rules that the node follows.
-    pub(crate) fn rules(&self, peer: &mut Peer) -> io::Result<Option<Rules>> {
+    pub(crate) fn rules(&self, peer: &mut Peer) -> Result<Option<Rules>> {
         Ok(match self.version() {
             Some((product, version)) => Some(Rules::of(product, version).rules),
             None => self.cluster_rules(peer)?.as_deref().and_then(Rules::named),

@@ -1,11 +1,11 @@
 //! Sends MIGRATE to the port at which the source can reach the target, and tries this route without
 //! moving a key.
 
-use std::io;
 use std::time::Duration;
 
 use crate::admin::client::{Access, Peer, short};
 use crate::admin::resp::Value;
+use crate::admin::{Result, failed};
 
 /// The port of the bus is by default this much above the port that the cluster uses.
 const BUS_OFFSET: u16 = 10_000;
@@ -34,7 +34,7 @@ impl Peer {
     ///
     /// # Errors
     /// When the node has both kinds of ports, and nothing shows which kind the cluster uses.
-    pub(crate) fn migrates_with_tls(&mut self) -> io::Result<bool> {
+    pub(crate) fn migrates_with_tls(&mut self) -> Result<bool> {
         if let Some(value) = self.directive("tls-cluster")? {
             return Ok(value == "yes");
         }
@@ -55,7 +55,7 @@ impl Peer {
     ///
     /// # Errors
     /// When this node names no port of the kind that the source needs.
-    pub(crate) fn route(&mut self, with_tls: bool) -> io::Result<Route> {
+    pub(crate) fn route(&mut self, with_tls: bool) -> Result<Route> {
         // A node tells each client the ports of the client's own kind.
         let (host, port) = self.for_nodes()?;
         if with_tls == self.has_tls()? {
@@ -71,16 +71,13 @@ impl Peer {
             }
         }
         let (name, at) = (names[1], self.address());
-        let missing = || {
-            io::Error::other(format!(
-                "the source speaks {speaks}, and CONFIG GET {name} at {at} names no port"
-            ))
-        };
+        let missing =
+            || failed(format!("the source speaks {speaks}, and CONFIG GET {name} at {at} names no port"));
         Ok((host, self.announced_ports()?[usize::from(with_tls)].ok_or_else(missing)?))
     }
 
     /// Returns the node's plain port and its port for TLS, as far as CLUSTER SHARDS shows them.
-    fn announced_ports(&mut self) -> io::Result<[Option<u16>; 2]> {
+    fn announced_ports(&mut self) -> Result<[Option<u16>; 2]> {
         let shards = self.call(&["CLUSTER", "SHARDS"])?;
         let nodes = items(&shards).iter().filter_map(|shard| field(shard, "nodes")).flat_map(items);
         let nodes: Vec<&Value> = nodes.collect();
@@ -103,7 +100,7 @@ impl Peer {
         timeout_ms: u64,
         option: Option<&str>,
         keys: &[Vec<u8>],
-    ) -> io::Result<Value> {
+    ) -> Result<Value> {
         let words = migrate_words((route, self.database()), login, timeout_ms, option, keys);
         self.call_slow(&words, migrate_time(timeout_ms))
     }
@@ -116,7 +113,7 @@ impl Peer {
         login: &Access,
         timeout_ms: u64,
         key: &[u8],
-    ) -> io::Result<Reached> {
+    ) -> Result<Reached> {
         Ok(reached(&self.migrate(route, login, timeout_ms, Some("COPY"), &[key.to_vec()])?))
     }
 }

@@ -1,8 +1,7 @@
 //! Lists the databases and all keys of a node, in steps that do not block it.
 
-use std::io;
-
 use super::Reading;
+use crate::admin::Result;
 use crate::admin::client::Peer;
 use crate::admin::resp::Value;
 
@@ -11,17 +10,17 @@ const SCANNED: &str = "500";
 
 impl Peer {
     /// Returns the numbers of the databases that have keys, in ascending order.
-    pub(crate) fn used_databases(&mut self) -> io::Result<Vec<u32>> {
+    pub(crate) fn used_databases(&mut self) -> Result<Vec<u32>> {
         Ok(self.required_info(&["keyspace"])?.used_databases())
     }
 
     /// Returns the first database other than 0 that is known to have keys.
-    pub(crate) fn further_database(&mut self) -> io::Result<Option<u32>> {
+    pub(crate) fn further_database(&mut self) -> Result<Option<u32>> {
         Ok(Reading::take_sections(self, &["keyspace"])?.info.ok().and_then(|info| info.further_database()))
     }
 
     /// Returns the next keys of a SCAN, or `None` after its end. `cursor` is `None` at the beginning.
-    pub(crate) fn scan(&mut self, cursor: &mut Option<String>) -> io::Result<Option<Vec<Vec<u8>>>> {
+    pub(crate) fn scan(&mut self, cursor: &mut Option<String>) -> Result<Option<Vec<Vec<u8>>>> {
         if cursor.as_deref() == Some("0") {
             return Ok(None);
         }

@@ -2,9 +2,9 @@
 //! outweigh all others. The work of each pipeline has a limit, so that no client waits for long.
 
 use std::collections::BTreeSet;
-use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use crate::admin::Result;
 use crate::admin::client::Peer;
 use crate::admin::resp::Value;
 
@@ -83,7 +83,7 @@ fn requests_of(kind: &str) -> Option<(Request, Option<Request>)> {
 
 impl Peer {
     /// Returns the size of each key at a server of Redis or Valkey.
-    pub(crate) fn sizes_by_usage(&mut self, keys: &[Vec<u8>]) -> io::Result<Vec<Size>> {
+    pub(crate) fn sizes_by_usage(&mut self, keys: &[Vec<u8>]) -> Result<Vec<Size>> {
         let mut sizes = self.estimate_sizes(keys)?;
         let sampled = sizes.iter().enumerate().filter_map(|(n, size)| match *size {
             Size::Bytes(bytes) if bytes > FEW_BYTES => Some((n, bytes)),
@@ -93,12 +93,12 @@ impl Peer {
     }
 
     /// Like [`Self::sizes_by_usage`] in one round trip, from a sample of each larger collection.
-    pub(crate) fn estimate_sizes(&mut self, keys: &[Vec<u8>]) -> io::Result<Vec<Size>> {
+    pub(crate) fn estimate_sizes(&mut self, keys: &[Vec<u8>]) -> Result<Vec<Size>> {
         Ok(self.ask_each(keys.iter().map(|key| (BRIEF_USAGE, &key[..])))?.iter().map(usage).collect())
     }
 
     /// Measures the keys at some positions, each of which comes with its estimated bytes.
-    fn walk(&mut self, keys: &[Vec<u8>], mut rest: &[(usize, u64)], sizes: &mut [Size]) -> io::Result<()> {
+    fn walk(&mut self, keys: &[Vec<u8>], mut rest: &[(usize, u64)], sizes: &mut [Size]) -> Result<()> {
         while !rest.is_empty() {
             let mut sum = 0u64;
             let fitting = rest.iter().take_while(|(_, bytes)| {
@@ -114,7 +114,7 @@ impl Peer {
     }
 
     /// Returns the size of each key at a Slotproof node.
-    pub(crate) fn sizes_by_length(&mut self, keys: &[Vec<u8>]) -> io::Result<Vec<Size>> {
+    pub(crate) fn sizes_by_length(&mut self, keys: &[Vec<u8>]) -> Result<Vec<Size>> {
         let mut sizes = vec![Size::Unknown; keys.len()];
         let mut typed = Vec::new();
         for (n, kind) in self.types(keys)?.into_iter().enumerate() {
@@ -150,12 +150,12 @@ impl Peer {
     }
 
     /// Returns the type of each key, or `None` where the node refuses to answer.
-    pub(crate) fn types(&mut self, keys: &[Vec<u8>]) -> io::Result<Vec<Option<String>>> {
+    pub(crate) fn types(&mut self, keys: &[Vec<u8>]) -> Result<Vec<Option<String>>> {
         let request: Request = (&["TYPE"], &[]);
         Ok(self.ask_each(keys.iter().map(|key| (request, &key[..])))?.iter().map(Value::text).collect())
     }
 
-    fn ask_each<'a>(&mut self, all: impl Iterator<Item = (Request, &'a [u8])>) -> io::Result<Vec<Value>> {
+    fn ask_each<'a>(&mut self, all: impl Iterator<Item = (Request, &'a [u8])>) -> Result<Vec<Value>> {
         let bytes = |words: &'static [&'static str]| words.iter().map(|word| word.as_bytes());
         let requests: Vec<Vec<&[u8]>> = all
             .map(|((before, after), key)| bytes(before).chain([key]).chain(bytes(after)).collect())

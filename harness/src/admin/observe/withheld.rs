@@ -2,9 +2,9 @@
 //! Such a node still tells in INFO what its memory has.
 
 use std::collections::BTreeMap;
-use std::io;
 
 use super::Reading;
+use crate::admin::Result;
 use crate::admin::client::Peer;
 use crate::admin::resp::Value;
 
@@ -16,7 +16,7 @@ fn is_withheld(reply: &Value) -> bool {
 
 impl Peer {
     /// Returns the reply to DBSIZE, or the number of keys that INFO tells in its place.
-    pub(crate) fn size_reply(&mut self) -> io::Result<Value> {
+    pub(crate) fn size_reply(&mut self) -> Result<Value> {
         let reply = self.call(&["DBSIZE"])?;
         let told = if is_withheld(&reply) { self.told_counts()? } else { None };
         let sum = |counts: BTreeMap<u16, usize>| counts.into_values().fold(0, usize::saturating_add);
@@ -24,7 +24,7 @@ impl Peer {
     }
 
     /// Like [`Self::size_reply`], but a refusal is an error.
-    pub(crate) fn size(&mut self) -> io::Result<usize> {
+    pub(crate) fn size(&mut self) -> Result<usize> {
         match self.size_reply()? {
             Value::Int(keys @ 0..) => Ok(usize::try_from(keys).unwrap_or(usize::MAX)),
             other => Err(self.unexpected(&["DBSIZE"], &other)),
@@ -37,14 +37,14 @@ impl Peer {
         slots: &[u16],
         words: &[String],
         reply: &Value,
-    ) -> io::Result<BTreeMap<u16, usize>> {
+    ) -> Result<BTreeMap<u16, usize>> {
         let told = if is_withheld(reply) { self.told_counts()? } else { None };
         let counts = told.ok_or_else(|| self.unexpected(words, reply))?;
         Ok(slots.iter().filter_map(|slot| Some((*slot, *counts.get(slot)?))).collect())
     }
 
     /// Returns the slots with keys and their numbers of keys, or `None` if INFO does not tell them.
-    fn told_counts(&mut self) -> io::Result<Option<BTreeMap<u16, usize>>> {
+    fn told_counts(&mut self) -> Result<Option<BTreeMap<u16, usize>>> {
         let reading = Reading::take_sections(self, &["slotkeys"])?;
         let parse = |pair: &str| {
             let (slot, keys) = pair.split_once('=')?;

@@ -1,7 +1,5 @@
 //! `add-node`: lets an empty node join a cluster.
 
-use std::io;
-
 use slotproof_model::NodeId;
 use slotproof_model::recipe::membership::{Consent, Step, join};
 use slotproof_model::recipe::outcome::Goal;
@@ -12,12 +10,12 @@ use crate::admin::client::{Access, Peer};
 use crate::admin::manager::health::report;
 use crate::admin::manager::shell::quote;
 use crate::admin::manager::{
-    AGREEMENT, Add, Console, Health, JOINING, Member, Newcomer, Survey, bus_port, copies, failed,
-    wait_for_agreement, within,
+    AGREEMENT, Add, Console, Health, JOINING, Member, Newcomer, Survey, bus_port, copies, wait_for_agreement,
+    within,
 };
 use crate::admin::observe::Reading;
-use crate::admin::readiness;
 use crate::admin::resp::Value;
+use crate::admin::{Result, failed, readiness};
 
 const BAN: &str = "A node is ignored for a minute after del-node or CLUSTER FORGET. If that is the cause, run \
                    this command again in a minute";
@@ -27,13 +25,13 @@ const BAN: &str = "A node is ignored for a minute after del-node or CLUSTER FORG
 ///
 /// # Errors
 /// When the cluster has faults, the node is not empty, or it does not join.
-pub fn add_node(console: &mut dyn Console, wanted: &Add, access: &Access) -> io::Result<()> {
+pub fn add_node(console: &mut dyn Console, wanted: &Add, access: &Access) -> Result<()> {
     let (node, entry) = (&wanted.node, &wanted.entry);
     console.step(format_args!("Adding node {node} to cluster {entry}"));
     change(console, |console, run| add(console, run, wanted, access))
 }
 
-fn add(console: &mut dyn Console, run: &mut Run, wanted: &Add, access: &Access) -> io::Result<String> {
+fn add(console: &mut dyn Console, run: &mut Run, wanted: &Add, access: &Access) -> Result<String> {
     let (node, entry) = (&wanted.node, &wanted.entry);
     let first = Survey::take(entry, access)?;
     let new = Newcomer::ask(Peer::at(node, access)?)?;
@@ -92,11 +90,7 @@ fn add(console: &mut dyn Console, run: &mut Run, wanted: &Add, access: &Access) 
 }
 
 /// Refuses a node of another cluster before the run watches it, which would take its slots for ours.
-fn require_no_other_cluster(
-    survey: &Survey,
-    new: &Newcomer,
-    Add { node, entry, .. }: &Add,
-) -> io::Result<()> {
+fn require_no_other_cluster(survey: &Survey, new: &Newcomer, Add { node, entry, .. }: &Add) -> Result<()> {
     let is_known = survey.member(&new.id).is_some() || survey.absent.iter().any(|it| it.id == new.id);
     let has_lone_entry =
         survey.absent.is_empty() && matches!(&survey.members[..], [one] if one.slots.is_empty());
@@ -121,7 +115,7 @@ pub(super) fn send(
     survey: &mut Survey,
     steps: &[Step],
     has_functions: bool,
-) -> io::Result<()> {
+) -> Result<()> {
     for step in steps {
         let [new, other] = step.nodes();
         match step {
@@ -136,7 +130,7 @@ pub(super) fn send(
     Ok(())
 }
 
-fn await_epoch(survey: &mut Survey, new: NodeId, master: NodeId) -> io::Result<()> {
+fn await_epoch(survey: &mut Survey, new: NodeId, master: NodeId) -> Result<()> {
     let knows_epoch = within(JOINING, || {
         let [epoch, _] = survey.peer(&master)?.epochs()?;
         let view = survey.peer(&new)?.view()?.saved.nodes;
@@ -150,7 +144,7 @@ fn await_epoch(survey: &mut Survey, new: NodeId, master: NodeId) -> io::Result<(
 
 /// Fails if the cluster drops a node within a few heartbeats. A MEET gets past a ban, and the next
 /// heartbeat that carries the ban removes the node again.
-fn outlast_bans(survey: &Survey, id: NodeId) -> io::Result<()> {
+fn outlast_bans(survey: &Survey, id: NodeId) -> Result<()> {
     match within(AGREEMENT, || Ok(survey.again()?.members.iter().any(|it| it.seen(&id).is_none())))? {
         false => Ok(()),
         true => Err(failed(format!("the cluster has dropped {} again. {BAN}", survey.called(&id)))),
@@ -164,7 +158,7 @@ fn meet(
     id: NodeId,
     host: NodeId,
     has_functions: bool,
-) -> io::Result<()> {
+) -> Result<()> {
     let node = survey.called(&id);
     let mut new = Newcomer::ask(Peer::at(&node, &survey.access)?)?;
     let stranger = |id| id != new.id && survey.member(&id).is_none();
@@ -203,7 +197,7 @@ fn meet(
 
 /// Copies the functions of the cluster to a new node, because every node must have them. Old
 /// servers have no functions.
-fn functions(console: &mut dyn Console, survey: &mut Survey, fresh: &mut Peer) -> io::Result<()> {
+fn functions(console: &mut dyn Console, survey: &mut Survey, fresh: &mut Peer) -> Result<()> {
     let host = survey.members.first_mut().ok_or_else(|| failed("no node was asked"))?;
     let words = ["FUNCTION", "DUMP"];
     let dump = match host.peer.call(&words)? {

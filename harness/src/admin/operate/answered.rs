@@ -1,13 +1,13 @@
 //! Goes on with a move after a question, during which the run has held no claim.
 
 use std::collections::BTreeSet;
-use std::io;
 
 use slotproof_model::{NodeId, Slot};
 
 use super::Run;
 use super::gate::Gate;
-use crate::admin::manager::{Console, Member, Move, Survey, before_first_slot, failed};
+use crate::admin::manager::{Console, Member, Move, Survey};
+use crate::admin::{Result, failed};
 
 /// Claims the shards again if the run has released them, and renews the survey.
 ///
@@ -19,8 +19,10 @@ pub(super) fn resume(
     survey: &mut Survey,
     plan: &[Move],
     gate: &Gate,
-) -> io::Result<()> {
-    let Some(now) = run.reclaim(console, || gate.look().map_err(|e| before_first_slot(&e)))? else {
+) -> Result<()> {
+    let Some(now) = run
+        .reclaim(console, || gate.look().map_err(|e| e.and_line("No slot was moved").before_first_step()))?
+    else {
         return Ok(());
     };
     if !still_holds(plan, survey, &now) {
@@ -30,7 +32,7 @@ pub(super) fn resume(
     }
     // The gate waits for a node that has stopped answering, and needs its place in the old survey.
     if now.absent.iter().all(|it| survey.member(&it.id).is_none()) {
-        *survey = survey.again().map_err(|e| before_first_slot(&e))?;
+        *survey = survey.again().map_err(|e| e.and_line("No slot was moved").before_first_step())?;
     }
     Ok(())
 }

@@ -7,7 +7,6 @@
 //! its nodes are ready, and is given up when two jobs in a row fail for the same reasons.
 
 use std::collections::BTreeSet;
-use std::io;
 use std::time::Duration;
 
 use slotproof_model::recipe::{Atomic, Epochs};
@@ -19,9 +18,10 @@ use super::owners::{Place, Transfer};
 use super::watch::{Cause, Watch};
 use crate::admin::manager::jobs::{self, Job, MAX_ATTEMPTS, Phase, called, shown};
 use crate::admin::manager::shell::quote;
-use crate::admin::manager::{AGREEMENT, Console, Move, Progress, Survey, counted, failed, set_of, within};
+use crate::admin::manager::{AGREEMENT, Console, Move, Progress, Survey, counted, set_of, within};
 use crate::admin::observe::Reading;
 use crate::admin::resp::Value;
+use crate::admin::{Error, Result, failed};
 
 /// The greatest number of jobs for the same slots.
 const MAX_JOBS: usize = 5;
@@ -56,7 +56,7 @@ impl<'a> Migration<'a> {
     ///
     /// # Errors
     /// When a job fails, or the operator stops the run. The error says where the slots are.
-    pub(super) fn run(mut self, atomic: Atomic, moves: &[Move], targets_were_empty: bool) -> io::Result<()> {
+    pub(super) fn run(mut self, atomic: Atomic, moves: &[Move], targets_were_empty: bool) -> Result<()> {
         let mut pairs: Vec<(NodeId, NodeId)> = moves.iter().map(|it| (it.from, it.to)).collect();
         let mut seen = BTreeSet::new();
         pairs.retain(|pair| seen.insert(*pair));
@@ -69,7 +69,7 @@ impl<'a> Migration<'a> {
         let ended = transfers.iter().enumerate().try_for_each(|(n, transfer)| {
             self.transfer(atomic, transfer, targets_were_empty, n > 0).map_err(|e| {
                 let (done, all) = self.done;
-                io::Error::new(e.kind(), format!("{e}\n{done} of {all} slots are known to have moved"))
+                e.and_line(format!("{done} of {all} slots are known to have moved"))
             })
         });
         with_doubts(ended, &self.doubts)
@@ -79,7 +79,7 @@ impl<'a> Migration<'a> {
     ///
     /// # Errors
     /// As [`Self::run`].
-    pub(super) fn wait_for(mut self, job: &Job) -> io::Result<()> {
+    pub(super) fn wait_for(mut self, job: &Job) -> Result<()> {
         let Some(from) = job.from else { return Ok(()) };
         let transfer = Transfer::new(self.survey, from, job.to, job.slots.clone());
         let mut watch = Watch::new(job.atomic, (from, job.to), &job.slots);
@@ -109,13 +109,13 @@ impl<'a> Migration<'a> {
         transfer: &Transfer,
         target_was_empty: bool,
         is_fresh: bool,
-    ) -> io::Result<()> {
+    ) -> Result<()> {
         let (mut place, mut jobs) = (transfer.settle(self.console, self.survey, is_fresh)?, 0);
         place = self.until_ready(transfer, place)?;
         let mut last_reasons = None;
         while let Place::Source { from, to } = place {
             if self.console.stopped() {
-                return Err(io::Error::new(io::ErrorKind::Interrupted, "stopped: no job is under way"));
+                return Err(Error::Interrupted("stopped: no job is under way".into()));
             }
             let mut watch = Watch::new(atomic, (from, to), &transfer.slots);
             let started = self.start(&mut watch, target_was_empty);
@@ -168,14 +168,14 @@ impl<'a> Migration<'a> {
     ///
     /// # Errors
     /// When a node is not ready in time. The error names it.
-    fn until_ready(&mut self, transfer: &Transfer, place: Place) -> io::Result<Place> {
+    fn until_ready(&mut self, transfer: &Transfer, place: Place) -> Result<Place> {
         let (Place::Source { from, to }, Some(gate)) = (place, &mut self.gate) else { return Ok(place) };
         let slots: Vec<u16> = transfer.slots.iter().map(u16::from).collect();
         let has_waited = gate.before_job(self.console, self.survey, [from, to], &slots)?;
         if has_waited { transfer.settle(self.console, self.survey, false) } else { Ok(place) }
     }
 
-    fn start(&mut self, watch: &mut Watch, target_was_empty: bool) -> io::Result<()> {
+    fn start(&mut self, watch: &mut Watch, target_was_empty: bool) -> Result<()> {
         let (atomic, asked) = (watch.atomic, watch.atomic.asks(watch.from, watch.to));
         for at in [watch.from, watch.to] {
             let records = self.survey.peer(&at)?.jobs_of(at, atomic)?;
@@ -214,7 +214,7 @@ impl<'a> Migration<'a> {
 
     /// Checks that the target has no old keys of the slots. A Valkey target or its replica would end
     /// with a failed assertion, a Redis target would delete the keys, and a Slotproof target would refuse.
-    fn target_is_empty(&mut self, watch: &Watch) -> io::Result<()> {
+    fn target_is_empty(&mut self, watch: &Watch) -> Result<()> {
         let mut holder = String::new();
         // The deletions of an earlier job may still be under way.
         let is_empty = within(AGREEMENT, || {
@@ -244,14 +244,14 @@ impl<'a> Migration<'a> {
         )))
     }
 
-    fn count(&mut self, watch: &mut Watch) -> io::Result<()> {
+    fn count(&mut self, watch: &mut Watch) -> Result<()> {
         watch.keys = sum(self.survey, &watch.from, &watch.slots)?;
         watch.keys_at_target = Reading::of_info(self.survey.peer(&watch.to)?)?.keys_so_far();
         Ok(())
     }
 
     /// Waits until the claim of the target will have a greater config epoch than the source has.
-    fn wait_for_epochs(&mut self, watch: &Watch) -> io::Result<()> {
+    fn wait_for_epochs(&mut self, watch: &Watch) -> Result<()> {
         let claim_wins = || {
             let [source, _] = self.survey.peer(&watch.from)?.epochs()?;
             let [target, current] = self.survey.peer(&watch.to)?.epochs()?;
@@ -266,7 +266,7 @@ impl<'a> Migration<'a> {
     }
 
     /// Follows a job to its end, and waits until the nodes agree on the owner of its slots.
-    fn until_settled(&mut self, watch: &mut Watch, transfer: &Transfer) -> io::Result<Place> {
+    fn until_settled(&mut self, watch: &mut Watch, transfer: &Transfer) -> Result<Place> {
         let is_begun = watch.is_own || watch.id.is_some();
         for _ in 0..MAX_JOBS {
             if is_begun {
@@ -274,7 +274,7 @@ impl<'a> Migration<'a> {
             }
             let place = transfer.settle(self.console, self.survey, false).map_err(|e| {
                 let (job, said) = (watch.named(self.survey), watch.said(self.survey));
-                io::Error::new(e.kind(), format!("{e}\nThe result of {job} is not known. {said}"))
+                e.and_line(format!("The result of {job} is not known. {said}"))
             })?;
             // A side that did not answer for a moment may still work on the job, or have finished it.
             let was_done = is_done(watch);
@@ -293,7 +293,7 @@ impl<'a> Migration<'a> {
     ///
     /// # Errors
     /// When the source has given up the job before it heard of the new owner.
-    fn succeeded(&mut self, watch: &Watch, owner: NodeId) -> io::Result<()> {
+    fn succeeded(&mut self, watch: &Watch, owner: NodeId) -> Result<()> {
         let (from, to) = (called(self.survey, &watch.from), called(self.survey, &owner));
         let held = self.survey.peer(&owner).and_then(|target| target.keys_in_each(&watch.slots));
         let held = held.unwrap_or_default();
@@ -331,7 +331,7 @@ impl<'a> Migration<'a> {
     }
 
     /// Returns the error for a job after which `owner`, a master of the source's shard, has the slots.
-    fn failure(&mut self, watch: &Watch, owner: NodeId) -> io::Error {
+    fn failure(&mut self, watch: &Watch, owner: NodeId) -> Error {
         if let Some(export) = watch.export.as_ref().filter(|export| export.is_left_over()) {
             // If this fails, the next run and `fix` find the export.
             let _ = jobs::remove_left_over(self.survey, &export.at, &export.id);
@@ -344,7 +344,7 @@ impl<'a> Migration<'a> {
         let end = match watch.cause {
             Some(Cause::Stopped) => {
                 let text = format!("stopped: {job} was cancelled. {state}. To go on: run this command again");
-                return io::Error::new(io::ErrorKind::Interrupted, text);
+                return Error::Interrupted(text);
             }
             Some(Cause::Stalled) => {
                 format!(
@@ -377,6 +377,6 @@ fn is_done(watch: &Watch) -> bool {
 }
 
 /// Returns the number of keys that a node has of these slots.
-fn sum(survey: &mut Survey, at: &NodeId, slots: &SlotSet) -> io::Result<usize> {
+fn sum(survey: &mut Survey, at: &NodeId, slots: &SlotSet) -> Result<usize> {
     Ok(survey.peer(at)?.keys_in_each(slots)?.into_values().fold(0, usize::saturating_add))
 }

@@ -1,13 +1,13 @@
 //! Waits until a removed node may join again. Valkey, and Redis since 7.2, spread their blacklists: a MEET
 //! gets past one, and the next heartbeat removes the node again.
 
-use std::io;
 use std::time::Duration;
 
 use slotproof_model::NodeId;
 
-use crate::admin::manager::{Console, Survey, failed, within};
+use crate::admin::manager::{Console, Survey, within};
 use crate::admin::resp::Value;
+use crate::admin::{Result, failed};
 
 /// How long a node may stay on a blacklist: the default of a minute, and a margin.
 pub(super) const BLACKLISTED: Duration = Duration::from_secs(75);
@@ -26,7 +26,7 @@ pub(super) fn wait_for_blacklists(
     survey: &mut Survey,
     id: NodeId,
     node: &str,
-) -> io::Result<Answer> {
+) -> Result<Answer> {
     let mut answer = ask(survey, id)?;
     if answer == Some(Answer::Denied) {
         console.warn(format_args!(
@@ -55,7 +55,7 @@ pub(super) fn wait_for_blacklists(
 /// Asks the members that do not know the node. Only FORGET shows a blacklist: for an unknown node it
 /// changes nothing, and answers OK if the node is listed. A member that learns of the node at this moment
 /// does forget it, so the node must be empty.
-fn ask(survey: &mut Survey, id: NodeId) -> io::Result<Option<Answer>> {
+fn ask(survey: &mut Survey, id: NodeId) -> Result<Option<Answer>> {
     let mut greatest = None;
     for member in &mut survey.members {
         if member.peer.view()?.saved.nodes.iter().all(|seen| seen.id != id) {

@@ -6,7 +6,6 @@
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
-use std::io;
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -14,11 +13,12 @@ use std::time::{Duration, Instant};
 use slotproof_model::NodeId;
 
 use crate::admin::client::{Access, Peer};
+use crate::admin::manager::Console;
 use crate::admin::manager::sightings::Addresses;
-use crate::admin::manager::{Console, failed};
 use crate::admin::observe::Reading;
 use crate::admin::reshard::BARRIER_CHANNEL;
 use crate::admin::resp::Value;
+use crate::admin::{Result, failed};
 
 const CHANNEL: &str = "slotproof:claim";
 /// How long a run waits for another one.
@@ -40,7 +40,7 @@ impl Claim {
         console: &mut dyn Console,
         nodes: &Addresses,
         access: &Access,
-    ) -> io::Result<bool> {
+    ) -> Result<bool> {
         let new = Vec::from_iter(nodes.iter().filter(|(id, _)| !self.0.contains_key(id)));
         let deadline = Instant::now() + WAIT_LIMIT;
         let mut has_waited = false;
@@ -86,7 +86,7 @@ fn attempt<'a>(
     addresses: impl Iterator<Item = &'a String>,
     access: &Access,
     had_rival: bool,
-) -> io::Result<Result<Vec<Option<Subscription>>, String>> {
+) -> Result<Result<Vec<Option<Subscription>>, String>> {
     let mut held = Vec::new();
     for address in addresses {
         match Subscription::counted(address, access).or_else(|_| Subscription::counted(address, access))? {
@@ -114,7 +114,7 @@ struct Subscription {
 impl Subscription {
     /// Subscribes, and counts the subscribers. Returns `None` without the permissions. Users who
     /// have only those of a guarded move exclude each other on its channel.
-    fn counted(address: &str, access: &Access) -> io::Result<Option<(Self, i64)>> {
+    fn counted(address: &str, access: &Access) -> Result<Option<(Self, i64)>> {
         for channel in [CHANNEL, BARRIER_CHANNEL] {
             if let Some(subscription) = Self::open(address, channel, access)?
                 && let Some(count) = subscribers(address, channel, access)?
@@ -125,7 +125,7 @@ impl Subscription {
         Ok(None)
     }
 
-    fn open(address: &str, channel: &'static str, access: &Access) -> io::Result<Option<Self>> {
+    fn open(address: &str, channel: &'static str, access: &Access) -> Result<Option<Self>> {
         let mut it = Self { peer: Peer::at(address, access)?, channel };
         // Unlike CLIENT SETNAME, this needs no permission.
         it.peer.call(&["HELLO", "2", "SETNAME", &format!("slotproof-pid-{}", std::process::id())])?;
@@ -133,7 +133,7 @@ impl Subscription {
     }
 
     /// Subscribes, and skips the messages that have come. Returns whether the node accepts it.
-    fn renew(&mut self) -> io::Result<bool> {
+    fn renew(&mut self) -> Result<bool> {
         let mut reply = self.peer.call(&["SUBSCRIBE", self.channel])?;
         loop {
             let Value::Array(words) = reply else { return Ok(false) };
@@ -145,7 +145,7 @@ impl Subscription {
     }
 
     /// Keeps the subscription until the result is dropped.
-    fn keep(mut self, access: Access) -> io::Result<Sender<()>> {
+    fn keep(mut self, access: Access) -> Result<Sender<()>> {
         let (keeper, released) = mpsc::channel();
         thread::Builder::new().spawn(move || {
             while released.recv_timeout(RENEWAL) == Err(RecvTimeoutError::Timeout) {
@@ -161,7 +161,7 @@ impl Subscription {
 }
 
 /// Counts the subscribers of a channel at one node, if the user may.
-fn subscribers(address: &str, channel: &str, access: &Access) -> io::Result<Option<i64>> {
+fn subscribers(address: &str, channel: &str, access: &Access) -> Result<Option<i64>> {
     let mut peer = Peer::at(address, access)?;
     let count = match peer.call(&["PUBSUB", "NUMSUB", channel])? {
         Value::Array(mut pair) => pair.pop(),

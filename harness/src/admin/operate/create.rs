@@ -2,7 +2,6 @@
 //! sent. With this plan, a later run recognises what an interrupted run has done, and finishes it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 
 use slotproof_model::recipe::membership::{Consent, Step};
 use slotproof_model::recipe::outcome::Goal;
@@ -12,10 +11,10 @@ use super::{Run, change, destroy};
 use crate::admin::client::{Access, Peer};
 use crate::admin::manager::layout::{Roles, offending, roles, shares};
 use crate::admin::manager::{
-    Console, JOINING, Member, Newcomer, Survey, accepted, check, failed, ranges_text, set_of, within,
+    Console, JOINING, Member, Newcomer, Survey, accepted, check, ranges_text, set_of, within,
 };
 use crate::admin::observe::Reading;
-use crate::admin::readiness;
+use crate::admin::{Error, Result, failed, readiness};
 
 /// The cluster to create.
 #[derive(Clone, Debug, Default)]
@@ -90,12 +89,12 @@ impl<'a> Plan<'a> {
 ///
 /// # Errors
 /// When a node cannot be used, the plan is not accepted, or a node refuses.
-pub fn create(console: &mut dyn Console, wanted: &Create, access: &Access) -> io::Result<()> {
+pub fn create(console: &mut dyn Console, wanted: &Create, access: &Access) -> Result<()> {
     change(console, |console, run| {
         let ask = |address: &String| {
             Newcomer::ask(Peer::at(address, access)?).and_then(|_| Member::at(address, access))
         };
-        let members = wanted.nodes.iter().map(ask).collect::<io::Result<_>>()?;
+        let members = wanted.nodes.iter().map(ask).collect::<Result<_>>()?;
         let entry = wanted.nodes.first().cloned().unwrap_or_default();
         let mut survey = Survey { entry, access: access.clone(), members, absent: Vec::new() };
         run.begin_with_all(console, &survey)?;
@@ -109,7 +108,7 @@ pub fn create(console: &mut dyn Console, wanted: &Create, access: &Access) -> io
     })
 }
 
-fn form(console: &mut dyn Console, run: &mut Run, survey: &mut Survey, wanted: &Create) -> io::Result<()> {
+fn form(console: &mut dyn Console, run: &mut Run, survey: &mut Survey, wanted: &Create) -> Result<()> {
     let mut nodes: Vec<Newcomer> = Vec::with_capacity(wanted.nodes.len());
     for address in &wanted.nodes {
         let node = Newcomer::ask(Peer::at(address, &survey.access)?)?;
@@ -228,7 +227,7 @@ fn configure(
     survey: &mut Survey,
     nodes: &mut [Newcomer],
     plan: &Plan<'_>,
-) -> io::Result<()> {
+) -> Result<()> {
     go_on(console)?;
     for node in nodes.iter_mut().filter(|n| n.me.slots.is_empty()) {
         let Some(slots) = plan.slots.get(&node.id) else { continue };
@@ -277,10 +276,10 @@ fn configure(
 }
 
 /// Returns an error if the operator asked to stop.
-fn go_on(console: &mut dyn Console) -> io::Result<()> {
+fn go_on(console: &mut dyn Console) -> Result<()> {
     if console.stopped() {
         let text = "stopped: the nodes are not a cluster yet. To go on: run this command again, with the same nodes in the same order";
-        return Err(io::Error::new(io::ErrorKind::Interrupted, text));
+        return Err(Error::Interrupted(text.into()));
     }
     Ok(())
 }
@@ -289,8 +288,8 @@ fn wait(
     console: &mut dyn Console,
     nodes: &mut [Newcomer],
     what: &str,
-    so: impl Fn(&mut Newcomer) -> io::Result<bool>,
-) -> io::Result<()> {
+    so: impl Fn(&mut Newcomer) -> Result<bool>,
+) -> Result<()> {
     for node in nodes {
         let in_time = within(JOINING, || {
             go_on(console)?;

@@ -1,6 +1,5 @@
 //! `del-node`: removes a node without slots from its cluster.
 
-use std::io;
 use std::time::{Duration, Instant};
 
 use slotproof_model::NodeId;
@@ -12,9 +11,9 @@ use super::{MemberOptions, Run, change, destroy, views};
 use crate::admin::client::Access;
 use crate::admin::manager::copies::{spare_last_copy, survey_after_loads};
 use crate::admin::manager::removal::{named, removable};
-use crate::admin::manager::{Console, Member, Survey, failed, jobs, locked_out, quote};
+use crate::admin::manager::{Console, Member, Survey, jobs, locked_out, quote};
 use crate::admin::observe::Reading;
-use crate::admin::readiness;
+use crate::admin::{Result, failed, readiness};
 
 /// How long one reading of the shard serves while nodes forget the leaver. A reading for each node of
 /// a large cluster could outlast the minute in which all must forget it.
@@ -32,7 +31,7 @@ pub fn del_node(
     node: &str,
     access: &Access,
     options: &MemberOptions,
-) -> io::Result<()> {
+) -> Result<()> {
     console.step(format_args!("Removing node {node} from cluster {entry}"));
     change(console, |console, run| {
         let mut survey = survey_after_loads(|| Survey::take(entry, access))?;
@@ -71,7 +70,7 @@ pub(super) fn remove(
     survey: &mut Survey,
     id: NodeId,
     consent: Consent,
-) -> io::Result<()> {
+) -> Result<()> {
     let address = jobs::called(survey, &id);
     let consent = locked_out::consent(survey, id, consent);
     let steps = removable(survey, id, consent)?;
@@ -126,7 +125,7 @@ fn send(
     steps: &[Step],
     consent: Consent,
     is_forgotten: &mut bool,
-) -> io::Result<()> {
+) -> Result<()> {
     let mut checked: Option<Instant> = None;
     console.step_detail(format_args!("Sending CLUSTER FORGET messages to the cluster..."));
     for &step in steps {

@@ -3,7 +3,6 @@
 //! reading of the shard.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::time::Duration;
 
 use slotproof_model::NodeId;
@@ -11,8 +10,9 @@ use slotproof_model::recipe::membership::{Consent, Step};
 use slotproof_model::recipe::rebuild::Duplicate;
 
 use crate::admin::manager::copies::spare_last_copy;
-use crate::admin::manager::{Survey, failed, meet, within};
+use crate::admin::manager::{Survey, meet, within};
 use crate::admin::observe::Reading;
+use crate::admin::{Result, failed};
 
 /// How long a node may refuse a step because a hand-over is being decided, or because it loads its data.
 const DECISION_LIMIT: Duration = Duration::from_secs(10);
@@ -32,7 +32,7 @@ impl MemberOptions {
 }
 
 /// Sends a step, unless it may destroy a copy that the operator has not given up.
-pub(super) fn send(survey: &mut Survey, step: Step, consent: Consent) -> io::Result<()> {
+pub(super) fn send(survey: &mut Survey, step: Step, consent: Consent) -> Result<()> {
     let [at, other] = step.nodes();
     let command = format!("CLUSTER {}", step.command(other.as_str()).unwrap_or_default());
     let words = Vec::from_iter(command.split(' '));
@@ -41,7 +41,7 @@ pub(super) fn send(survey: &mut Survey, step: Step, consent: Consent) -> io::Res
         spare_last_copy(survey, step, consent)?;
         let peer = survey.peer(&at)?;
         sent = peer.command(&words);
-        if sent.as_ref().is_err_and(|e| e.to_string().contains(": LOADING ")) {
+        if sent.as_ref().is_err_and(|e| e.has_code("LOADING")) {
             return Ok(false);
         }
         // A Slotproof node refuses RESET while it votes on a hand-over. The others have forgotten it
@@ -58,7 +58,7 @@ pub(super) fn give_up_claim(
     survey: &mut Survey,
     it: &Duplicate,
     judged: &BTreeMap<NodeId, Reading>,
-) -> io::Result<()> {
+) -> Result<()> {
     // With any other epochs, the master could be the one that deletes its keys.
     let mut is_safe = survey.masters().all(|master| (master.epoch == 0) == (master.id == it.node))
         && survey.member(&it.master).is_some_and(|master| !master.slots.is_empty());

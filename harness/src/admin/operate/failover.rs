@@ -1,7 +1,6 @@
 //! `failover`: lets a replica replace its master.
 
 use std::collections::BTreeSet;
-use std::io;
 use std::time::Duration;
 
 use slotproof_model::recipe::membership::Consent;
@@ -13,11 +12,9 @@ use super::{MemberOptions, Run, change, destroy, views};
 use crate::admin::client::{Access, Peer};
 use crate::admin::manager::candidate::{Candidate, Start};
 use crate::admin::manager::sightings::Addresses;
-use crate::admin::manager::{
-    Console, Member, Survey, Way, copies, failed, jobs, obstacle, old_votes, quote, within,
-};
+use crate::admin::manager::{Console, Member, Survey, Way, copies, jobs, obstacle, old_votes, quote, within};
 use crate::admin::observe::{Link, Reading};
-use crate::admin::readiness;
+use crate::admin::{Error, Result, failed, readiness};
 
 /// How long to wait for the replica. A node ends an unsuccessful manual failover after five
 /// seconds.
@@ -40,7 +37,7 @@ pub fn failover(
     way: Way,
     access: &Access,
     options: &MemberOptions,
-) -> io::Result<()> {
+) -> Result<()> {
     change(console, |console, run| {
         let mut survey = Survey::take(entry, access)?;
         let replica = survey.members.first().map(Member::role).ok_or_else(|| failed("no node answers"))?;
@@ -69,7 +66,7 @@ pub(super) fn promote(
     mut survey: Survey,
     way: Way,
     consent: Consent,
-) -> io::Result<()> {
+) -> Result<()> {
     let entry = survey.entry.clone();
     let id = survey.members.first().map(|m| m.id).ok_or_else(|| failed("no node answers"))?;
     run.require(Goal::Leads(id));
@@ -124,7 +121,7 @@ fn prepare(
     replica: NodeId,
     master: NodeId,
     consent: Consent,
-) -> io::Result<()> {
+) -> Result<()> {
     let entry = survey.entry.clone();
     // The master would stop its writes for a replica that cannot catch up with it.
     if let Some(why) = Candidate::ask(survey.peer(&replica)?)?.unapplied {
@@ -181,7 +178,7 @@ fn await_link(
     survey: &mut Survey,
     replica: NodeId,
     consent: Consent,
-) -> io::Result<()> {
+) -> Result<()> {
     let at = survey.called(&replica);
     let mut is_waiting = false;
     let has_link = within(SYNCHRONISATION, || {
@@ -204,19 +201,19 @@ fn await_link(
     })
 }
 
-fn go_on(console: &mut dyn Console) -> io::Result<()> {
+fn go_on(console: &mut dyn Console) -> Result<()> {
     match console.stopped() {
-        true => Err(io::Error::new(io::ErrorKind::Interrupted, "stopped: the failover has not begun")),
+        true => Err(Error::Interrupted("stopped: the failover has not begun".into())),
         false => Ok(()),
     }
 }
 
-fn is_linked(replica: &mut Peer) -> io::Result<bool> {
+fn is_linked(replica: &mut Peer) -> Result<bool> {
     Ok(replication(replica)?.link() == Some(Link::Up))
 }
 
 /// Returns an open slot of the master whose move the replica would not continue (H11).
-fn unknown_open_slot(survey: &mut Survey, replica: NodeId, master: NodeId) -> io::Result<Option<u64>> {
+fn unknown_open_slot(survey: &mut Survey, replica: NodeId, master: NodeId) -> Result<Option<u64>> {
     let shown = open_slots(survey, replica);
     let Some(&(slot, ..)) = open_slots(survey, master).difference(&shown).next() else { return Ok(None) };
     // With this rule the slots are in the stream, and the replica shows only one that it lacks.
@@ -251,7 +248,7 @@ fn open_slots(survey: &Survey, id: NodeId) -> BTreeSet<(u16, NodeId, bool)> {
 }
 
 /// Says how a failover without the master may lose more than its last writes.
-fn warn(console: &mut dyn Console, survey: &mut Survey, replica: NodeId, way: Way) -> io::Result<()> {
+fn warn(console: &mut dyn Console, survey: &mut Survey, replica: NodeId, way: Way) -> Result<()> {
     let entry = survey.entry.clone();
     let peer = survey.peer(&replica)?;
     if replication(peer)?.unlinked_seconds() == Some(u64::MAX) {
@@ -269,10 +266,10 @@ fn warn(console: &mut dyn Console, survey: &mut Survey, replica: NodeId, way: Wa
 }
 
 /// Returns the config epoch of a master, or that of a replica's master, unless the node refuses.
-fn config_epoch(peer: &mut Peer) -> io::Result<Option<u64>> {
+fn config_epoch(peer: &mut Peer) -> Result<Option<u64>> {
     Ok(Reading::take(peer)?.number("cluster_my_epoch"))
 }
 
-fn replication(peer: &mut Peer) -> io::Result<Reading> {
+fn replication(peer: &mut Peer) -> Result<Reading> {
     Reading::take_sections(peer, &["replication"])?.required(peer)
 }

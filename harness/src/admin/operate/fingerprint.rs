@@ -4,7 +4,6 @@
 
 use std::collections::HashSet;
 use std::hash::{BuildHasher, RandomState};
-use std::io;
 use std::thread;
 use std::time::{Duration, SystemTime};
 
@@ -14,8 +13,8 @@ use slotproof_node::rdb::{Item, RdbReader};
 use super::replace::digest::{Reading, read_keys};
 use crate::admin::client::info::directive;
 use crate::admin::client::{Access, Peer};
-use crate::admin::manager::failed;
 use crate::admin::observe::{self, Link};
+use crate::admin::{Result, failed};
 
 /// Keys and fields that expire within this time are left out, because only one dump may have them.
 const EXPIRING: Duration = Duration::from_secs(10);
@@ -24,7 +23,7 @@ const MAX_VALUE: usize = 1 << 30;
 const READS_WHEN_DOWN: &str = "cluster-allow-reads-when-down";
 
 /// Whether two nodes have the same keys, values and expiries. If both send a dump, functions count too.
-pub(super) fn are_equal(addresses: [&str; 2], access: &Access) -> io::Result<bool> {
+pub(super) fn are_equal(addresses: [&str; 2], access: &Access) -> Result<bool> {
     for [one, other] in [addresses, [addresses[1], addresses[0]]] {
         let link = observe::Reading::of_info(&mut Peer::at(one, access)?)?.link();
         if link.is_some_and(|link| link != Link::Up) {
@@ -58,7 +57,7 @@ pub(crate) fn hash_of(item: &Item, horizon_ms: i64, hasher: &RandomState) -> u64
     }
 }
 
-fn fingerprint(address: &str, access: &Access, horizon_ms: i64, hasher: &RandomState) -> io::Result<u64> {
+fn fingerprint(address: &str, access: &Access, horizon_ms: i64, hasher: &RandomState) -> Result<u64> {
     let mut sum = 0u64;
     visit_dump(address, access, &mut |items| {
         sum = items.iter().fold(sum, |sum, item| sum.wrapping_add(hash_of(item, horizon_ms, hasher)));
@@ -68,11 +67,7 @@ fn fingerprint(address: &str, access: &Access, horizon_ms: i64, hasher: &RandomS
 }
 
 /// Lets a replica answer the reads of `work`, also while its cluster is down.
-fn with_reads(
-    address: &str,
-    access: &Access,
-    work: impl FnOnce(&mut Peer) -> io::Result<bool>,
-) -> io::Result<bool> {
+fn with_reads(address: &str, access: &Access, work: impl FnOnce(&mut Peer) -> Result<bool>) -> Result<bool> {
     let set = |value| Peer::at(address, access)?.command(&["CONFIG", "SET", READS_WHEN_DOWN, value]);
     let mut replica = Peer::at(address, access)?;
     replica.command(&["READONLY"])?;
@@ -83,7 +78,7 @@ fn with_reads(
 }
 
 /// Whether a replica has the keys of another node's dump, and no others.
-fn has_equal_keys(replica: &mut Peer, other: &str, access: &Access) -> io::Result<bool> {
+fn has_equal_keys(replica: &mut Peer, other: &str, access: &Access) -> Result<bool> {
     let (mut names, hasher, mut is_equal) = (HashSet::new(), RandomState::new(), true);
     visit_dump(other, access, &mut |items| {
         let entries = Vec::from_iter(items.iter().filter_map(|item| match item {
@@ -116,11 +111,7 @@ fn has_equal_keys(replica: &mut Peer, other: &str, access: &Access) -> io::Resul
 }
 
 /// Visits the items of a node's dump, as many at a time as have arrived.
-fn visit_dump(
-    address: &str,
-    access: &Access,
-    visit: &mut dyn FnMut(&[Item]) -> io::Result<()>,
-) -> io::Result<()> {
+fn visit_dump(address: &str, access: &Access, visit: &mut dyn FnMut(&[Item]) -> Result<()>) -> Result<()> {
     let mut reader = RdbReader::new(EncodingLimits::default(), true).with_max_value(MAX_VALUE);
     let (mut peer, mut is_whole) = (Peer::at(address, access)?, false);
     announce_version(&mut peer)?;
@@ -131,13 +122,13 @@ fn visit_dump(
             is_whole = matches!(item, Item::End);
             items.push(item);
         }
-        visit(&items)
+        Ok(visit(&items)?)
     })?;
     is_whole.then_some(()).ok_or_else(|| failed(format!("the dump of {address} ends too early")))
 }
 
 /// Prepares SYNC. To a replica of an unknown version Valkey sends a format that has no expiring fields.
-pub(crate) fn announce_version(peer: &mut Peer) -> io::Result<()> {
+pub(crate) fn announce_version(peer: &mut Peer) -> Result<()> {
     if let Some(version) = observe::Reading::of_info(peer)?.field("valkey_version") {
         peer.call(&["REPLCONF", "version", version])?;
     }

@@ -1,7 +1,6 @@
 //! The one way in which a command that changes a cluster ends. It asks each node again, and prints
 //! `[OK]` only if the model [grants success](judge).
 
-use std::io;
 use std::time::{Duration, Instant};
 
 use slotproof_model::NodeId;
@@ -11,10 +10,9 @@ use slotproof_model::recipe::sighting::{Sightings, is_ahead_of_master};
 use super::run::Run;
 use crate::admin::client::Peer;
 use crate::admin::manager::jobs::shown;
-use crate::admin::manager::{
-    AGREEMENT, Console, WayOn, copies, counted, doubt, failed, is_doubt, quote, sightings, within,
-};
+use crate::admin::manager::{AGREEMENT, Console, copies, counted, quote, sightings, within};
 use crate::admin::observe::Reading;
+use crate::admin::{Error, Result, failed};
 
 /// How long the nodes may take to show the state that a command has made.
 const GOAL_LIMIT: Duration = Duration::from_secs(20);
@@ -27,12 +25,12 @@ const MAX_BREAKS: usize = 10;
 /// that reports its success.
 ///
 /// # Errors
-/// When `work` fails or a goal is missed. Also with a [`doubt`] if writes may be missing, or a
+/// When `work` fails or a goal is missed. Also with a [`Error::Doubt`] if writes may be missing, or a
 /// check could not be made.
 pub(crate) fn change(
     console: &mut dyn Console,
-    work: impl FnOnce(&mut dyn Console, &mut Run) -> io::Result<String>,
-) -> io::Result<()> {
+    work: impl FnOnce(&mut dyn Console, &mut Run) -> Result<String>,
+) -> Result<()> {
     let mut run = Run::default();
     let mut ended = work(console, &mut run);
     let (mut outcome, mut after) = run.await_outcome(console, ended.is_ok())?;
@@ -67,17 +65,15 @@ pub(crate) fn change(
             console.ok(format_args!("{success}"));
             Ok(())
         }
-        (Ok(_), None) => Err(doubt(format!("the change is complete, but {flaw}.{losses}"))),
+        (Ok(_), None) => Err(Error::Doubt(format!("the change is complete, but {flaw}.{losses}"))),
         (Ok(_), Some(goal)) => Err(failed(format!(
             "all steps were sent, but {}. See slotproof audit.{losses}",
             run.missed(goal)
         ))),
         (Err(e), _) if losses.is_empty() => Err(e),
-        (Err(e), None) if is_doubt(&e) => Err(doubt(format!("{e}{losses}"))),
-        (Err(e), _) => {
-            let whole = io::Error::new(e.kind(), format!("{e}{losses}"));
-            Err(if let Some(way) = WayOn::of(&e) { way.after(&whole) } else { whole })
-        }
+        // Only a change that has reached its goals is merely in doubt.
+        (Err(Error::Doubt(text)), Some(_)) => Err(failed(text + &losses)),
+        (Err(e), _) => Err(e.reworded(|text| format!("{text}{losses}"))),
     }
 }
 
@@ -88,7 +84,7 @@ fn is_unaware(broken: &Break, after: &Sightings) -> bool {
 
 impl Run {
     /// Asks all nodes. If the steps were sent, it repeats that while news may still be spreading.
-    fn await_outcome(&self, console: &mut dyn Console, was_sent: bool) -> io::Result<(Outcome, Sightings)> {
+    fn await_outcome(&self, console: &mut dyn Console, was_sent: bool) -> Result<(Outcome, Sightings)> {
         let started = Instant::now();
         let mut last = Default::default();
         within(LOAD_LIMIT, || {

@@ -19,8 +19,6 @@
 //! The commands for slots are recipes, which are explored before they are sent (`slots.rs`). For each
 //! other step the output says that it was not explored.
 
-use std::io;
-
 use slotproof_model::NodeId;
 use slotproof_model::recipe::membership::Consent;
 use slotproof_model::recipe::outcome::Goal;
@@ -35,13 +33,14 @@ use crate::admin::client::Access;
 use crate::admin::manager::health::{report, report_hidden, with_hidden};
 use crate::admin::manager::hidden::Hidden;
 use crate::admin::manager::jobs::{Job, Jobs};
-use crate::admin::manager::outside::{self, Outsider};
+use crate::admin::manager::outside;
 use crate::admin::manager::replicas::close_stale_marks;
 use crate::admin::manager::{
-    Console, Health, JOINING, OpenSlot, Permit, Survey, copies, counted, failed, introduce, left_unfinished,
+    Console, Health, JOINING, OpenSlot, Permit, Survey, copies, counted, introduce, left_unfinished,
     misplaced, moved, not_explored, wait_for_agreement, within,
 };
 use crate::admin::planner::MoveOptions;
+use crate::admin::{Result, failed};
 
 /// All options of `fix`. Begin with the default, and set fields.
 #[derive(Clone, Debug, Default)]
@@ -84,7 +83,7 @@ pub fn fix(
     access: &Access,
     options: &FixOptions,
     how: &MoveOptions,
-) -> io::Result<()> {
+) -> Result<()> {
     change(console, |console, run| {
         let mut healing = Healing::new(entry, access, options, how.yes);
         healing.gather(console, run)?;
@@ -131,7 +130,7 @@ fn repair(
     jobs: &Jobs,
     options: &FixOptions,
     how: &MoveOptions,
-) -> io::Result<()> {
+) -> Result<()> {
     let (mut survey, mut health, mut hidden) = with_hidden((survey, health))?;
     survey.last_databases()?;
     report(console, &survey, &health, options.search_multiple_owners);
@@ -143,7 +142,7 @@ fn repair(
     if !options.with_unreachable_masters {
         survey.is_no_lone_shard()?;
     }
-    let away: Vec<&str> = survey.missed().map(|absent| absent.why.as_str()).collect();
+    let away: Vec<String> = survey.missed().map(|absent| absent.why.to_string()).collect();
     if !away.is_empty() && !health.is_good() && !options.with_unreachable_masters {
         return Err(failed(format!(
             "*** Fixing slots is dangerous, because there is no answer from {}: {}\n{}. slotproof cluster info says why no replica \
@@ -245,7 +244,7 @@ fn only_check(
     health: &Health,
     jobs: &Jobs,
     options: &FixOptions,
-) -> io::Result<()> {
+) -> Result<()> {
     report(console, survey, health, options.search_multiple_owners);
     let strays = misplaced::find(survey, &health.open, &Hidden::default())?;
     misplaced::report(console, survey, &strays);
@@ -270,7 +269,7 @@ fn assemble(
     access: &Access,
     options: &FixOptions,
     how: &MoveOptions,
-) -> io::Result<(Survey, Health)> {
+) -> Result<(Survey, Health)> {
     let has_moved = !options.new_addresses.is_empty();
     let permit = Permit { yes: how.yes, has_option: options.accept_old_files };
     if has_moved {
@@ -282,8 +281,7 @@ fn assemble(
         moved::introduce(console, &mut Survey::take(entry, access)?, &options.new_addresses, consent)?;
     }
     let first = wait_for_agreement(entry, access);
-    let is_missed =
-        first.as_ref().map_or_else(|e| Outsider::of(e).is_some(), |(it, _)| !it.absent.is_empty());
+    let is_missed = first.as_ref().map_or_else(|e| e.outsider().is_some(), |(it, _)| !it.absent.is_empty());
     let has_joined = is_missed && outside::let_in(console, entry, access, permit, &mut run.doubts)?;
     if !has_moved && !has_joined {
         return first;

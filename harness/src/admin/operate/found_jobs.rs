@@ -1,11 +1,11 @@
 //! What `reshard`, `rebalance` and `fix` do about jobs of an atomic migration that they find.
 
-use std::io;
 use std::time::Duration;
 
 use super::atomic::Migration;
 use crate::admin::manager::jobs::{self, Job, Jobs};
-use crate::admin::manager::{Console, Survey, accepted, counted, failed, within};
+use crate::admin::manager::{Console, Survey, accepted, counted, within};
+use crate::admin::{Result, failed};
 
 /// How long jobs may take to end after a cancel. The pause of a source lasts 10 s by default.
 const END_LIMIT: Duration = Duration::from_secs(30);
@@ -19,7 +19,7 @@ pub(super) fn wait_for(
     survey: &mut Survey,
     yes: bool,
     stall_time: Duration,
-) -> io::Result<bool> {
+) -> Result<bool> {
     let jobs = Jobs::read_once(survey)?;
     jobs.report(console, survey);
     remove_left_overs(console, survey, &jobs);
@@ -50,7 +50,7 @@ pub(super) fn cancel(
     survey: &mut Survey,
     yes: bool,
     take_back: bool,
-) -> io::Result<(Jobs, bool)> {
+) -> Result<(Jobs, bool)> {
     let mut jobs = Jobs::read(survey)?;
     jobs.report(console, survey);
     let doomed: Vec<Job> = jobs.under_way().filter(|job| take_back || job.is_stuck()).cloned().collect();

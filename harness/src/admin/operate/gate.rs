@@ -2,19 +2,17 @@
 //! that can end by themselves, and stops the change at any other obstacle or missing answer.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::time::{Duration, Instant};
 
 use slotproof_model::{NodeId, Slot};
 
 use super::owners::node_timeout;
 use crate::admin::client::Access;
-use crate::admin::manager::{
-    AGREEMENT, Console, Member, Move, Survey, WayOn, copies, failed, jobs, quote, set_of, within,
-};
+use crate::admin::manager::{AGREEMENT, Console, Member, Move, Survey, copies, jobs, quote, set_of, within};
 use crate::admin::observe::{Checked, LargeKeys};
 use crate::admin::planner::{AcceptedRisks, MoveOptions, PlanFirst};
 use crate::admin::readiness::{self, Filling, Lack, NextMove, Readiness, Reason};
+use crate::admin::{Error, Result, failed};
 
 /// The time limit for one reply. A node that stands still is asked again, so this can be short.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
@@ -92,7 +90,7 @@ impl Gate {
         survey: &mut Survey,
         moves: &[Move],
         may_be_atomic: bool,
-    ) -> io::Result<()> {
+    ) -> Result<()> {
         let pairs: BTreeSet<[NodeId; 2]> = moves.iter().map(|it| [it.from, it.to]).collect();
         // Beside a dead replica the plan takes another way than the hand-over.
         let counts = |reason: &Reason| {
@@ -100,7 +98,7 @@ impl Gate {
         };
         if self.scope == Scope::All && readiness::of_pairs(survey, &pairs).reasons.iter().any(counts) {
             self.pass(console, "No slot was moved", &counts, &mut |now| Ok(readiness::of_pairs(now, &pairs)))
-                .map_err(|e| WayOn::Repeat.after(&e))?;
+                .map_err(Error::before_first_step)?;
             *survey = survey.again()?;
         }
         Ok(())
@@ -113,7 +111,7 @@ impl Gate {
         survey: &mut Survey,
         pair: [NodeId; 2],
         slots: &[u16],
-    ) -> io::Result<bool> {
+    ) -> Result<bool> {
         if self.scope == Scope::HandOver {
             let readings = jobs::readings(survey, &pair);
             if pair.iter().filter_map(|id| readings.get(id)).any(|master| !master.is_slotproof()) {
@@ -126,7 +124,7 @@ impl Gate {
     }
 
     /// Checks the next slots of a move key by key. `rest` has the moves that have not begun.
-    pub(super) fn before_keys(&mut self, console: &mut dyn Console, rest: &[Move]) -> io::Result<()> {
+    pub(super) fn before_keys(&mut self, console: &mut dyn Console, rest: &[Move]) -> Result<()> {
         let Some(first) = rest.first().filter(|_| self.scope != Scope::HandOver) else { return Ok(()) };
         let pair = [first.from, first.to];
         let slots: Vec<u16> =
@@ -135,24 +133,20 @@ impl Gate {
     }
 
     /// Measures the target's shard after a batch of keys. Returns an error if the next batch may not fit.
-    pub(super) fn after_batch(&mut self) -> io::Result<()> {
+    pub(super) fn after_batch(&mut self) -> Result<()> {
         let full = self.survey.as_mut().and_then(|survey| self.filling.measure(survey));
         full.map_or(Ok(()), |reason| Err(failed(format!("the move was stopped, because {reason}"))))
     }
 
     /// Returns an error if the keys of the last job did not fit into its target.
-    pub(super) fn after_job(&self, survey: &mut Survey) -> io::Result<()> {
+    pub(super) fn after_job(&self, survey: &mut Survey) -> Result<()> {
         self.filling
             .overflow(survey)
             .map_or(Ok(()), |why| Err(failed(format!("the slots have moved, but {why}"))))
     }
 
     /// Checks the new node of a replacement, which has the data of `source` by now.
-    pub(super) fn before_replacement(
-        &mut self,
-        console: &mut dyn Console,
-        nodes: [NodeId; 3],
-    ) -> io::Result<()> {
+    pub(super) fn before_replacement(&mut self, console: &mut dyn Console, nodes: [NodeId; 3]) -> Result<()> {
         if self.scope == Scope::HandOver {
             return Ok(());
         }
@@ -166,7 +160,7 @@ impl Gate {
         pair: [NodeId; 2],
         slots: &[u16],
         is_atomic: bool,
-    ) -> io::Result<bool> {
+    ) -> Result<bool> {
         let is_first = self.pair.replace(pair) != Some(pair);
         if is_first {
             self.survey = None;
@@ -215,8 +209,8 @@ impl Gate {
         console: &mut dyn Console,
         outcome: &str,
         counts: &dyn Fn(&Reason) -> bool,
-        ask: &mut dyn FnMut(&mut Survey) -> io::Result<Readiness>,
-    ) -> io::Result<bool> {
+        ask: &mut dyn FnMut(&mut Survey) -> Result<Readiness>,
+    ) -> Result<bool> {
         let (begun, mut told) = (Instant::now(), Vec::new());
         loop {
             let is_fresh = self.survey.is_none();
@@ -252,7 +246,7 @@ impl Gate {
             };
             // Until slots move, Ctrl-C ends the process at once. A call of `stopped` would change that.
             if self.pair.is_some() && console.stopped() {
-                return Err(io::Error::new(io::ErrorKind::Interrupted, format!("stopped: {outcome}")));
+                return Err(Error::Interrupted(format!("stopped: {outcome}")));
             }
             if !told.contains(&lack) {
                 told.push(lack);
@@ -274,7 +268,7 @@ impl Gate {
     }
 
     /// Surveys the cluster through the first node that answers.
-    pub(super) fn look(&self) -> io::Result<Survey> {
+    pub(super) fn look(&self) -> Result<Survey> {
         let mut surveys = self.entries.iter().map(|entry| Survey::take(entry, &self.access));
         surveys.find(Result::is_ok).unwrap_or_else(|| Err(failed("no node of the cluster answers")))
     }
@@ -282,7 +276,7 @@ impl Gate {
 
 /// Fails if a wait for these nodes would cost a last copy, or could only be ended by `fix`, which
 /// the claim of this run keeps out.
-fn is_worth_waiting(survey: &Survey, awaited: &[NodeId]) -> io::Result<()> {
+fn is_worth_waiting(survey: &Survey, awaited: &[NodeId]) -> Result<()> {
     copies::none_ahead(survey, &survey.sight(awaited), |_| true)?;
     // During a failover, one survey can miss both the old master and the new one.
     let is_covered = |survey: &Survey| !survey.absent.is_empty() || survey.uncovered().is_empty();

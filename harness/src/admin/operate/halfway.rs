@@ -17,11 +17,12 @@ use slotproof_model::{NodeId, Slot};
 use super::misplaced;
 use super::moves::{step, stopped};
 use super::slots::SlotRepairs;
-use crate::admin::manager::{Console, Move, Permit, Survey, accepted, counted, failed, not_explored, set_of};
+use crate::admin::manager::{Console, Move, Permit, Survey, accepted, counted, not_explored, set_of};
 use crate::admin::observe::{count_redirections, count_writes};
 use crate::admin::planner::MoveOptions;
 use crate::admin::readiness::{Filling, Receiver};
 use crate::admin::reshard::{Gathered, MoveStep, Operator, Transport};
+use crate::admin::{Error, Result, failed};
 
 /// How long a source must send no client to a target before the keys there count as unused.
 const QUIET: Duration = Duration::from_secs(1);
@@ -64,7 +65,7 @@ impl Halfway {
         slots: &mut SlotRepairs<'_>,
         it: &Move,
         at: (usize, usize),
-    ) -> io::Result<()> {
+    ) -> Result<()> {
         let goes_back = self.always_back || self.blocked.contains(&(it.from, it.to));
         if goes_back && is_undecided(operator, it)? {
             return self.take_back(console, survey, operator, slots, it, at);
@@ -122,11 +123,11 @@ impl Halfway {
         };
         // If a node does not answer these questions, the first error says more.
         if !is_undecided(operator, it).unwrap_or(false) {
-            return Err(io::Error::new(error.kind(), format!("{error}\n{}", progress(at))));
+            return Err(error.and_line(progress(at)));
         }
         let Ok(Some(why)) = operator.lasting_obstacle(it) else {
             let other = format!("With --take-back slot {} stays with {from} instead", it.slot);
-            return Err(io::Error::new(error.kind(), format!("{error}\n{}. {other}", progress(at))));
+            return Err(error.and_line(format!("{}. {other}", progress(at))));
         };
         console.warn(format_args!("The move from {from} to {to} cannot be finished: {why}"));
         self.blocked.insert((it.from, it.to));
@@ -141,7 +142,7 @@ impl Halfway {
         question: &str,
         (slot, full): (u16, &str),
         at: (usize, usize),
-    ) -> io::Result<()> {
+    ) -> Result<()> {
         let permit = Permit { yes: slots.how.yes, has_option: slots.how.accept_evictions };
         self.may_evict = self.may_evict || permit.is_granted(console, question)?;
         self.may_evict.then_some(()).ok_or_else(|| {
@@ -154,7 +155,7 @@ impl Halfway {
     }
 
     /// Whether clients may be asking a source for keys that it lacks. That holds if it does not tell.
-    fn redirects_clients(&mut self, operator: &mut Operator, source: NodeId) -> io::Result<bool> {
+    fn redirects_clients(&mut self, operator: &mut Operator, source: NodeId) -> Result<bool> {
         let Ok(before) = count_redirections(operator.master(&source)?)? else { return Ok(true) };
         if self.quiet.insert(source, before) == Some(before) {
             return Ok(false);
@@ -171,7 +172,7 @@ impl Halfway {
         slots: &mut SlotRepairs<'_>,
         it: &Move,
         at: (usize, usize),
-    ) -> io::Result<()> {
+    ) -> Result<()> {
         let (slot, from, to) = (it.slot, survey.called(&it.from), survey.called(&it.to));
         let keys = operator.master(&it.to)?.keys_in_slot(slot)?;
         // Without --yes, the question below names the risk.
@@ -230,7 +231,7 @@ impl Halfway {
             }
             (Ok(None | Some(MoveStep::Closed)), None) => return Ok(()),
             (Ok(None), Some(text)) => failed(text),
-            (Ok(Some(_)), _) => io::Error::new(io::ErrorKind::Interrupted, "stopped"),
+            (Ok(Some(_)), _) => Error::Interrupted("stopped".into()),
             (Err(e), _) => failed(format!(
                 "the move of slot {slot} cannot be taken back: {e}\nChange one of the two nodes so that it can take the keys"
             )),
@@ -243,12 +244,12 @@ impl Halfway {
                 format!("Clients may miss the keys at {to}, because the slot was not opened again: {e}")
             }
         };
-        Err(io::Error::new(error.kind(), format!("{error}.\n{state}. {}", progress(at))))
+        Err(error.reworded(|error| format!("{error}.\n{state}. {}", progress(at))))
     }
 }
 
 /// Whether the source still owns the slot, and the target still imports it.
-fn is_undecided(operator: &mut Operator, it: &Move) -> io::Result<bool> {
+fn is_undecided(operator: &mut Operator, it: &Move) -> Result<bool> {
     let slot = Slot::new(it.slot);
     let source = operator.master(&it.from)?.view()?.saved;
     let owns = source.nodes.iter().any(|n| n.id == it.from && n.slots.contains(slot));
@@ -257,16 +258,16 @@ fn is_undecided(operator: &mut Operator, it: &Move) -> io::Result<bool> {
 
 /// Whether `receiver` would evict keys to make room for those that `holder` has of a slot. A node that
 /// does not evict refuses them instead.
-fn would_evict(operator: &mut Operator, slot: u16, holder: &NodeId, receiver: &NodeId) -> io::Result<bool> {
+fn would_evict(operator: &mut Operator, slot: u16, holder: &NodeId, receiver: &NodeId) -> Result<bool> {
     evicting(operator, receiver, &[slot])?.map_or(Ok(false), |it| it.evicts_for(operator.master(holder)?))
 }
 
 /// Returns this master if it evicts keys when it is full.
-fn evicting<'a>(operator: &mut Operator, id: &NodeId, slots: &'a [u16]) -> io::Result<Option<Receiver<'a>>> {
+fn evicting<'a>(operator: &mut Operator, id: &NodeId, slots: &'a [u16]) -> Result<Option<Receiver<'a>>> {
     // A master that has ended gets no keys. The move waits for its replica.
     let Ok(master) = operator.master(id) else { return Ok(None) };
     match Receiver::read(master, slots) {
-        Err(e) if e.kind() == io::ErrorKind::ConnectionRefused => Ok(None),
+        Err(Error::Io(_, io::ErrorKind::ConnectionRefused)) => Ok(None),
         // A master that has only stalled would get the keys unchecked, and evict others.
         read => read,
     }

@@ -2,7 +2,6 @@
 //!
 //! Members and roles change only if the operator has named several addresses.
 
-use std::io;
 use std::time::Duration;
 
 use slotproof_model::NodeId;
@@ -20,10 +19,10 @@ use crate::admin::manager::outside::let_in_named;
 use crate::admin::manager::roster::Roster;
 use crate::admin::manager::sightings::Addresses;
 use crate::admin::manager::{
-    Console, JOINING, Member, Permit, Survey, Way, accepted, copies, doubt, failed, is_doubt, moved,
-    not_explored, replicas, wait_for_agreement, within,
+    Console, JOINING, Member, Permit, Survey, Way, accepted, copies, moved, not_explored, replicas,
+    wait_for_agreement, within,
 };
-use crate::admin::readiness;
+use crate::admin::{Error, Result, failed, readiness};
 
 /// How often the nodes are asked for further cures of one kind.
 const MAX_ROUNDS: usize = 12;
@@ -52,7 +51,7 @@ impl<'a> Healing<'a> {
     }
 
     /// Makes each named node with keys a member. This comes before the repair of slots.
-    pub(super) fn gather(&mut self, console: &mut dyn Console, run: &mut Run) -> io::Result<()> {
+    pub(super) fn gather(&mut self, console: &mut dyn Console, run: &mut Run) -> Result<()> {
         if self.addresses.is_empty() {
             return Ok(());
         }
@@ -64,7 +63,7 @@ impl<'a> Healing<'a> {
         run.begin(console, &roster.survey, &all)?;
         // The survey lacks the nodes that have moved, and the warning needs their addresses.
         let named = self.addresses.iter().map(|address| Member::at(address, self.access));
-        let named = Survey::of_members(&self.entry, self.access, named.collect::<io::Result<_>>()?);
+        let named = Survey::of_members(&self.entry, self.access, named.collect::<Result<_>>()?);
         run.warn_of_last_copies(console, &named);
         if !self.options.discard_last_copy {
             spare_estranged(console, run, &named, &self.addresses)?;
@@ -74,7 +73,7 @@ impl<'a> Healing<'a> {
     }
 
     /// Arranges the roles after the repair of slots. Returns the sentence that reports the success.
-    pub(super) fn finish(&mut self, console: &mut dyn Console, run: &mut Run) -> io::Result<String> {
+    pub(super) fn finish(&mut self, console: &mut dyn Console, run: &mut Run) -> Result<String> {
         let demand = match self.addresses.is_empty() {
             true => Demand::Service,
             false => self.arrange(console, run).map(|()| Demand::Health)?,
@@ -96,7 +95,7 @@ impl<'a> Healing<'a> {
         }
     }
 
-    fn arrange(&mut self, console: &mut dyn Console, run: &mut Run) -> io::Result<()> {
+    fn arrange(&mut self, console: &mut dyn Console, run: &mut Run) -> Result<()> {
         // While a master is marked FAIL, an election may change the roles at any moment.
         within(recovery_time(&mut self.survey()?), || {
             let now = self.survey()?;
@@ -121,8 +120,8 @@ impl<'a> Healing<'a> {
         &mut self,
         console: &mut dyn Console,
         run: &mut Run,
-        prescribe: impl Fn(&mut Roster) -> io::Result<Vec<Cure>>,
-    ) -> io::Result<Roster> {
+        prescribe: impl Fn(&mut Roster) -> Result<Vec<Cure>>,
+    ) -> Result<Roster> {
         let mut agreed = Vec::new();
         for _ in 0..MAX_ROUNDS {
             let mut roster = Roster::take(&self.addresses, self.access)?;
@@ -170,7 +169,7 @@ impl<'a> Healing<'a> {
         roster: &Roster,
         cure: &Cure,
         copying: &mut Vec<[NodeId; 2]>,
-    ) -> io::Result<()> {
+    ) -> Result<()> {
         match cure {
             Cure::Introduce(nodes) => {
                 if !self.options.discard_last_copy {
@@ -226,14 +225,14 @@ impl<'a> Healing<'a> {
         }
     }
 
-    fn survey(&self) -> io::Result<Survey> {
+    fn survey(&self) -> Result<Survey> {
         Survey::take(&self.entry, self.access)
     }
 
     /// Fails if one of these nodes has writes that it would lose when it finds its master again.
-    fn overwrites_nothing(&self, run: &Run, roster: &Roster, nodes: &[NodeId]) -> io::Result<()> {
+    fn overwrites_nothing(&self, run: &Run, roster: &Roster, nodes: &[NodeId]) -> Result<()> {
         let members = nodes.iter().map(|id| Member::at(&roster.called(id), self.access));
-        let all = Survey::of_members(&self.entry, self.access, members.collect::<io::Result<_>>()?);
+        let all = Survey::of_members(&self.entry, self.access, members.collect::<Result<_>>()?);
         let now = all.sight(nodes);
         // An earlier round of this run may have let a master serve.
         if had_none_ahead(&run.before, &now) {
@@ -242,13 +241,13 @@ impl<'a> Healing<'a> {
         copies::none_ahead(&all, &now, |_| true).map_err(not_introduced)
     }
 
-    fn succeed(&self, console: &mut dyn Console, run: &mut Run, replica: &str, way: Way) -> io::Result<()> {
+    fn succeed(&self, console: &mut dyn Console, run: &mut Run, replica: &str, way: Way) -> Result<()> {
         let promoted = self.promote(console, run, replica, way);
         // An election may have been quicker. The goal of the run still checks its result.
         if promoted.is_err() && Member::at(replica, self.access)?.is_master() { Ok(()) } else { promoted }
     }
 
-    fn promote(&self, console: &mut dyn Console, run: &mut Run, replica: &str, way: Way) -> io::Result<()> {
+    fn promote(&self, console: &mut dyn Console, run: &mut Run, replica: &str, way: Way) -> Result<()> {
         let mut survey = Survey::take(replica, self.access)?;
         let role = survey.members.first().map(Member::role).ok_or_else(|| failed("no node answers"))?;
         run.unchecked.extend(readiness::after_steps(&mut survey, &[way.step(role.id)])?.enforce(console)?);
@@ -270,7 +269,7 @@ impl<'a> Healing<'a> {
         wait_for_agreement(&self.entry, self.access).map(drop)
     }
 
-    fn move_replicas(&self, console: &mut dyn Console, run: &mut Run, steps: &[Step]) -> io::Result<()> {
+    fn move_replicas(&self, console: &mut dyn Console, run: &mut Run, steps: &[Step]) -> Result<()> {
         let mut survey = self.survey()?;
         let nodes = Vec::from_iter(steps.iter().flat_map(|step| step.nodes()));
         copies::none_ahead(&survey, &survey.sight(&nodes), |_| true)?;
@@ -291,7 +290,7 @@ impl<'a> Healing<'a> {
         console: &mut dyn Console,
         roster: &Roster,
         copying: &mut Vec<[NodeId; 2]>,
-    ) -> io::Result<()> {
+    ) -> Result<()> {
         copying.drain(..).try_for_each(|pair| {
             let [replica, master] = pair.map(|id| Peer::at(&roster.called(&id), self.access));
             synchronise(console, &mut master?, &mut replica?, STALL_TIME)
@@ -299,15 +298,10 @@ impl<'a> Healing<'a> {
     }
 }
 
-fn not_introduced(why: io::Error) -> io::Error {
+fn not_introduced(why: Error) -> Error {
     let advice = "No node was introduced. After a takeover, repeat this command. To let each named replica \
                   synchronise, add --discard-last-copy";
-    with_advice(&why, advice)
-}
-
-fn with_advice(why: &io::Error, advice: &str) -> io::Error {
-    let text = format!("{why}\n{advice}");
-    if is_doubt(why) { doubt(text) } else { failed(text) }
+    why.and_line(advice)
 }
 
 /// Fails if an introduction of these nodes (`host:port`) could cost a replica a write. This comes before
@@ -317,7 +311,7 @@ fn spare_estranged(
     run: &mut Run,
     survey: &Survey,
     named: &[String],
-) -> io::Result<()> {
+) -> Result<()> {
     let replicas = moved::estranged(survey, named);
     newer_replicas::refuse(console, survey, &replicas).map_err(not_introduced)?;
     run.spared.extend(replicas);
@@ -332,7 +326,7 @@ pub(super) fn watch_replicas(
     named: &[String],
     access: &Access,
     options: &FixOptions,
-) -> io::Result<()> {
+) -> Result<()> {
     // The introduction reports a node that does not answer.
     let members = Vec::from_iter(named.iter().filter_map(|address| Member::at(address, access).ok()));
     let Some(entry) = members.first().map(Member::address) else { return Ok(()) };
@@ -354,7 +348,7 @@ pub(super) fn correct_addresses(
     run: &Run,
     survey: &mut Survey,
     options: &FixOptions,
-) -> io::Result<bool> {
+) -> Result<bool> {
     let is_needed = has_outdated_address(survey);
     if is_needed {
         not_explored(console, "telling nodes their own addresses");
@@ -365,11 +359,10 @@ pub(super) fn correct_addresses(
         // Clients delete keys as soon as this run lets the master serve again.
         let advice = "It dials an old address of its master. To let it synchronise, add --discard-last-copy";
         if !options.discard_last_copy && !had_none_ahead(&run.before, &now) {
-            copies::none_ahead(survey, &now, |_| true).map_err(|e| with_advice(&e, advice))?;
+            copies::none_ahead(survey, &now, |_| true).map_err(|e| e.and_line(advice))?;
         }
         if !options.discard_last_copy && !run.spared.contains(&replica) {
-            newer_replicas::refuse(console, survey, &[replica].into())
-                .map_err(|e| with_advice(&e, advice))?;
+            newer_replicas::refuse(console, survey, &[replica].into()).map_err(|e| e.and_line(advice))?;
         }
         let [node, address] = [replica, master].map(|id| survey.called(&id));
         console.step(format_args!("Telling the replica {node} that its master runs at {address}."));
@@ -384,7 +377,7 @@ fn recovery_time(survey: &mut Survey) -> Duration {
     node_timeout(survey).saturating_mul(2) + MARGIN
 }
 
-fn await_failure(mut survey: Survey, id: NodeId) -> io::Result<()> {
+fn await_failure(mut survey: Survey, id: NodeId) -> Result<()> {
     let limit = recovery_time(&mut survey);
     let is_over = within(limit, || {
         survey = survey.again()?;

@@ -3,22 +3,17 @@
 //! No value is replaced. A missing key is restored only with `--restore-kept`, because a client may
 //! have deleted it. `--yes` does not decide that.
 
-use std::io;
-
 use crate::admin::client::short;
-use crate::admin::manager::{Console, Survey, counted, doubt, failed, quote};
+use crate::admin::manager::{Console, Survey, counted, quote};
 use crate::admin::reshard::{Kept, Operator};
+use crate::admin::{Error, Result, failed};
 
 /// The greatest number of missing keys of one file that are named. A usual batch has ten.
 const MAX_NAMED: usize = 10;
 
 /// Compares the kept journals of a cluster without open slots with its keys. Returns a text for each
 /// journal whose keys are still missing.
-pub(super) fn read_back(
-    console: &mut dyn Console,
-    survey: &Survey,
-    may_revive: bool,
-) -> io::Result<Vec<String>> {
+pub(super) fn read_back(console: &mut dyn Console, survey: &Survey, may_revive: bool) -> Result<Vec<String>> {
     let mut doubts = Vec::new();
     for kept in Kept::all(&|id| survey.masters().any(|master| master.id == *id)) {
         match kept {
@@ -34,12 +29,12 @@ pub(super) fn read_back(
     Ok(doubts)
 }
 
-/// Adds to a result why keys may be lost, be stale or have come back. A success becomes a [`doubt`].
-pub(super) fn with_doubts(ended: io::Result<()>, doubts: &[String]) -> io::Result<()> {
+/// Adds to a result why keys may be lost, be stale or have come back. A success becomes a [`Error::Doubt`].
+pub(super) fn with_doubts(ended: Result<()>, doubts: &[String]) -> Result<()> {
     match ended {
         _ if doubts.is_empty() => ended,
-        Ok(()) => Err(doubt(doubts.join("\n"))),
-        Err(e) => Err(io::Error::new(e.kind(), format!("{e}\n{}", doubts.join("\n")))),
+        Ok(()) => Err(Error::Doubt(doubts.join("\n"))),
+        Err(e) => Err(e.and_line(doubts.join("\n"))),
     }
 }
 
@@ -48,7 +43,7 @@ fn settle(
     survey: &Survey,
     kept: &Kept,
     may_revive: bool,
-) -> io::Result<Option<String>> {
+) -> Result<Option<String>> {
     let slot = kept.slot();
     let path = &kept.path;
     let [owner] = survey.claimants(slot)[..] else {

@@ -1,15 +1,15 @@
 //! Brings keys in slots that their node does not own to the owners.
 
 use std::collections::BTreeMap;
-use std::io;
 
 use slotproof_model::recipe::{Command, Step};
 
 use super::slots::SlotRepairs;
 use crate::admin::manager::misplaced::{FOUND_AGAIN, Misplaced, report};
 use crate::admin::manager::troubles::Holders;
-use crate::admin::manager::{Console, Health, Move, Permit, Survey, counted, failed, set_of};
+use crate::admin::manager::{Console, Health, Move, Permit, Survey, counted, set_of};
 use crate::admin::reshard::{Gathered, MoveStep, Transport};
+use crate::admin::{Error, Result, failed};
 
 /// The greatest number of keys with two values that are printed.
 const MAX_SHOWN: usize = 10;
@@ -27,7 +27,7 @@ pub(super) fn bring_home(
     health: &Health,
     slots: &mut SlotRepairs<'_>,
     all: &[Misplaced],
-) -> io::Result<()> {
+) -> Result<()> {
     report(console, survey, all);
     let keys = counted(all.iter().map(|m| m.keys).fold(0, usize::saturating_add), "key");
     // A cancelled import leaves keys that only this node has. A lost reply to MIGRATE leaves copies
@@ -64,7 +64,7 @@ pub(super) fn bring_home(
             let text = format!(
                 "stopped: the keys of {done} of {count} slots are at the owners. To go on: run this command again"
             );
-            return Err(io::Error::new(io::ErrorKind::Interrupted, text));
+            return Err(Error::Interrupted(text));
         }
     }
     self::left(&left).map_or(Ok(()), |text| Err(failed(text)))

@@ -2,7 +2,6 @@
 //! an earlier run left open, and jobs that are under way, are finished first.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::ops::ControlFlow;
 
 use slotproof_model::recipe::Diagnosis;
@@ -20,12 +19,13 @@ use crate::admin::manager::health::report;
 use crate::admin::manager::shell::quote;
 use crate::admin::manager::{
     Console, Health, MAX_LISTED_SLOTS, Member, Move, OpenSlot, Progress, Rebalance, Reshard, Survey,
-    accepted, before_first_slot, counted, failed, is_doubt, jobs, ranges_text, set_of, wait_for_agreement,
+    accepted, counted, is_doubt, jobs, ranges_text, set_of, wait_for_agreement,
 };
 use crate::admin::observe::{Checked, Reading};
 use crate::admin::planner::{self, Choice, MoveOptions, MoveTerms, PlanFirst, Strategy};
 use crate::admin::readiness::Needs;
 use crate::admin::reshard::{MoveStep, Operator, has_saved_journals};
+use crate::admin::{Error, Result, failed};
 use crate::text::list;
 
 /// A guarded move can have one slot in each group. Readiness is asked again after the slots that it has
@@ -42,7 +42,7 @@ pub fn reshard(
     access: &Access,
     wanted: &Reshard,
     options: &MoveOptions,
-) -> io::Result<()> {
+) -> Result<()> {
     change(console, |console, run| {
         let mut survey = put_in_order(console, run, entry, access, options, "resharding")?;
         if wanted.slots.is_none() || wanted.to.is_none() || wanted.from.is_none() {
@@ -94,7 +94,7 @@ pub fn move_slots(
     access: &Access,
     (slots, to): (&[u16], &str),
     options: &MoveOptions,
-) -> io::Result<()> {
+) -> Result<()> {
     let slots = choose::existing(slots)?;
     change(console, |console, run| {
         let mut survey = put_in_order(console, run, entry, access, options, "resharding")?;
@@ -118,7 +118,7 @@ fn propose(
     survey: &mut Survey,
     options: &MoveOptions,
     plan: &[Move],
-) -> io::Result<String> {
+) -> Result<String> {
     show_ranges(console, survey, plan);
     let choice = plan_and_choose(console, run, survey, plan, options)?;
     if !accepted(console, options.yes, "Do you want to proceed with the proposed reshard plan (yes/no)? ")? {
@@ -145,7 +145,7 @@ pub fn rebalance(
     access: &Access,
     wanted: &Rebalance,
     options: &MoveOptions,
-) -> io::Result<()> {
+) -> Result<()> {
     if wanted.simulate {
         // A simulation cancels no job.
         jobs::none_under_way(&mut Survey::take(entry, access)?)?;
@@ -210,7 +210,7 @@ fn plan_and_choose(
     survey: &mut Survey,
     plan: &[Move],
     options: &MoveOptions,
-) -> io::Result<Choice> {
+) -> Result<Choice> {
     answered::resume(console, run, survey, plan, &Gate::new(survey, options))?;
     run.narrow_to(console, survey, &Vec::from_iter(plan.iter().flat_map(|it| [it.from, it.to])))?;
     for to in BTreeSet::from_iter(plan.iter().map(|it| it.to)) {
@@ -235,10 +235,10 @@ fn make(
     options: &MoveOptions,
     plan: &[Move],
     Choice { atomic, checked }: Choice,
-) -> io::Result<String> {
+) -> Result<String> {
     // The plan and the questions have taken time.
     answered::resume(console, run, survey, plan, &Gate::new(survey, options))?;
-    jobs::none_under_way(survey).map_err(|e| before_first_slot(&e))?;
+    jobs::none_under_way(survey).map_err(|e| e.and_line("No slot was moved").before_first_step())?;
     let gate = Gate::new(survey, options);
     let masters = BTreeSet::from_iter(plan.iter().flat_map(|it| [it.from, it.to]));
     let evicted = count_evictions(survey, &masters);
@@ -280,7 +280,7 @@ fn put_in_order(
     access: &Access,
     options: &MoveOptions,
     what: &str,
-) -> io::Result<Survey> {
+) -> Result<Survey> {
     options.wanted()?;
     // Any open slot is finished below, and must not belong to a run that is still at work.
     run.begin_with_all(console, &Survey::take(entry, access)?)?;
@@ -344,7 +344,7 @@ pub(super) fn resume_journals(
     survey: &Survey,
     may_lag: bool,
     doubts: &mut Vec<String>,
-) -> io::Result<bool> {
+) -> Result<bool> {
     planner::replaced_targets(survey).iter().for_each(|text| console.warn(format_args!("{text}.")));
     if !has_saved_journals() {
         return Ok(false);
@@ -382,7 +382,7 @@ fn move_keys(
     plan: &[Move],
     checked: Checked,
     mut gate: Gate,
-) -> io::Result<()> {
+) -> Result<()> {
     gate.complete(&checked);
     gate.before_keys(console, plan)?;
     let mut operator = operator(survey, options)?;
@@ -429,10 +429,7 @@ fn move_keys(
             Err(interrupted(survey, &left_open(survey, plan, &begun), (done, plan.len())))
         }
         Ok(_) => Ok(()),
-        Err(e) => Err(io::Error::new(
-            e.kind(),
-            format!("{e}\n{}", after_failure(survey, gate.look().ok(), plan, done)),
-        )),
+        Err(e) => Err(e.and_line(after_failure(survey, gate.look().ok(), plan, done))),
     };
     with_doubts(ended, &operator.take_doubts())
 }
@@ -471,7 +468,7 @@ fn after_failure(survey: &Survey, now: Option<Survey>, plan: &[Move], done: usiz
 }
 
 /// Returns an operator that moves slots with these options.
-pub(super) fn operator(survey: &Survey, how: &MoveOptions) -> io::Result<Operator> {
+pub(super) fn operator(survey: &Survey, how: &MoveOptions) -> Result<Operator> {
     let mut operator = Operator::of_survey(survey)?;
     for role in survey.roles() {
         role.master.into_iter().for_each(|master| operator.note_replica(role.id, master));
@@ -493,8 +490,8 @@ pub(super) fn step(
     survey: &Survey,
     it: &Move,
     slots: (usize, usize),
-    work: &mut dyn FnMut(Observe<'_>) -> io::Result<ControlFlow<()>>,
-) -> io::Result<Option<MoveStep>> {
+    work: &mut dyn FnMut(Observe<'_>) -> Result<ControlFlow<()>>,
+) -> Result<Option<MoveStep>> {
     let mut told = Told::nothing();
     let is_known = |now: &&Move| survey.member(&now.from).and(survey.member(&now.to)).is_some();
     let ended = work(&mut |now, step| {
@@ -561,7 +558,7 @@ impl Told {
 }
 
 /// Returns the error of a run that was stopped after this step, which says how to continue.
-pub(super) fn stopped(survey: &Survey, it: &Move, last: &MoveStep, (done, all): (usize, usize)) -> io::Error {
+pub(super) fn stopped(survey: &Survey, it: &Move, last: &MoveStep, (done, all): (usize, usize)) -> Error {
     let whole = matches!(last, MoveStep::NodeAtOthers | MoveStep::Closed);
     interrupted(survey, &state(survey, it, last), (done + usize::from(whole), all))
 }
@@ -610,18 +607,15 @@ fn left_open(survey: &Survey, plan: &[Move], begun: &BTreeMap<u16, Told>) -> Str
 }
 
 /// Returns the error of a stopped run. `state` says which slots are open.
-fn interrupted(survey: &Survey, state: &str, (done, all): (usize, usize)) -> io::Error {
-    io::Error::new(
-        io::ErrorKind::Interrupted,
-        format!(
-            "stopped: {done} of {all} slots are done, {state}.\nTo go on: run slotproof cluster fix {}, or this command again. \
+fn interrupted(survey: &Survey, state: &str, (done, all): (usize, usize)) -> Error {
+    Error::Interrupted(format!(
+        "stopped: {done} of {all} slots are done, {state}.\nTo go on: run slotproof cluster fix {}, or this command again. \
             It finishes open slots first",
-            survey.entry
-        ),
-    )
+        survey.entry
+    ))
 }
 
-fn ask_number(console: &mut dyn Console) -> io::Result<usize> {
+fn ask_number(console: &mut dyn Console) -> Result<usize> {
     loop {
         let answer = console.ask(&format!("How many slots do you want to move (from 1 to {SLOTS})? "))?;
         match answer.trim().parse() {
@@ -631,7 +625,7 @@ fn ask_number(console: &mut dyn Console) -> io::Result<usize> {
     }
 }
 
-fn target(console: &mut dyn Console, survey: &Survey, given: Option<&str>) -> io::Result<NodeId> {
+fn target(console: &mut dyn Console, survey: &Survey, given: Option<&str>) -> Result<NodeId> {
     if let Some(name) = given {
         return master(survey, name).ok_or_else(|| failed(unknown(name)));
     }
@@ -649,7 +643,7 @@ fn sources(
     survey: &Survey,
     given: Option<&str>,
     to: NodeId,
-) -> io::Result<Vec<NodeId>> {
+) -> Result<Vec<NodeId>> {
     if let Some(given) = given {
         return choose::sources(survey, given, to);
     }
@@ -680,6 +674,6 @@ fn sources(
 }
 
 /// Surveys the cluster again after a repair.
-pub(super) fn look_again(survey: &Survey) -> io::Result<(Survey, Health)> {
+pub(super) fn look_again(survey: &Survey) -> Result<(Survey, Health)> {
     wait_for_agreement(&survey.entry, &survey.access)
 }

@@ -2,21 +2,17 @@
 //! which copy is the newer one, both must have equal values.
 
 use std::collections::BTreeSet;
-use std::io;
 
 use slotproof_model::NodeId;
 use slotproof_model::recipe::sighting::{is_ahead_of_master, leader, needs_comparison};
 
 use super::fingerprint;
-use crate::admin::manager::{Console, Survey, copies, doubt, failed, quote};
+use crate::admin::manager::{Console, Survey, copies, quote};
+use crate::admin::{Error, Result, failed};
 
 /// Fails unless these replicas lose nothing when they synchronise. It names all that may, because one
-/// option gives them all up. The error is a [`doubt`] if its only cause is a comparison that has failed.
-pub(super) fn refuse(
-    console: &mut dyn Console,
-    survey: &Survey,
-    replicas: &BTreeSet<NodeId>,
-) -> io::Result<()> {
+/// option gives them all up. The error is a [`Error::Doubt`] if its only cause is a comparison that has failed.
+pub(super) fn refuse(console: &mut dyn Console, survey: &Survey, replicas: &BTreeSet<NodeId>) -> Result<()> {
     let nodes = survey.sight(&Vec::from_iter(replicas.iter().copied()));
     let ahead = copies::none_ahead(survey, &nodes, |id| replicas.contains(id));
     let (mut differing, mut unknown) = (Vec::from_iter(ahead.err().map(|e| e.to_string())), Vec::new());
@@ -41,7 +37,7 @@ pub(super) fn refuse(
     }
     match (differing.is_empty(), unknown.is_empty()) {
         (true, true) => Ok(()),
-        (true, false) => Err(doubt(unknown.join("\n"))),
+        (true, false) => Err(Error::Doubt(unknown.join("\n"))),
         (false, _) => Err(failed([differing, unknown].concat().join("\n"))),
     }
 }

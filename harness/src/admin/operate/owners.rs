@@ -2,14 +2,14 @@
 //! jobs when it loads data, and a replica may replace either side at any moment. So the views of all
 //! nodes decide.
 
-use std::io;
 use std::time::{Duration, Instant};
 
 use slotproof_model::{Flags, NodeId, SlotSet};
 
 use crate::admin::manager::jobs::{called, shown};
 use crate::admin::manager::shell::quote;
-use crate::admin::manager::{Console, Member, Survey, failed};
+use crate::admin::manager::{Console, Member, Survey};
+use crate::admin::{Error, Result, failed};
 
 /// How long nodes may take to learn of a new owner, and the pause between two surveys.
 const NEWS_LIMIT: Duration = Duration::from_secs(15);
@@ -63,7 +63,7 @@ impl Transfer {
         console: &mut dyn Console,
         survey: &mut Survey,
         mut is_fresh: bool,
-    ) -> io::Result<Place> {
+    ) -> Result<Place> {
         let (started, mut limit, mut told) = (Instant::now(), None, None);
         loop {
             if !std::mem::take(&mut is_fresh) {
@@ -94,7 +94,7 @@ impl Transfer {
                     shown(&self.slots)
                 );
                 return Err(match is_stopped {
-                    true => io::Error::new(io::ErrorKind::Interrupted, format!("stopped: {text}")),
+                    true => Error::Interrupted(format!("stopped: {text}")),
                     false => failed(text),
                 });
             }
@@ -146,7 +146,7 @@ fn leader<'a>(survey: &'a Survey, shard: &[NodeId]) -> Result<&'a Member, Unsett
 }
 
 /// Surveys the cluster again, through another node if the first one has ended.
-fn survey_again(survey: &Survey) -> io::Result<Survey> {
+fn survey_again(survey: &Survey) -> Result<Survey> {
     survey.again().or_else(|e| {
         let others = survey.members.iter().skip(1);
         others.map(|m| Survey::take(&m.address(), &survey.access)).find(Result::is_ok).unwrap_or(Err(e))

@@ -1,6 +1,5 @@
 //! `plan fix --yes`: sends the repair that the planner has found.
 
-use std::io;
 use std::ops::ControlFlow;
 
 use slotproof_model::recipe::outcome::Goal;
@@ -15,6 +14,7 @@ use crate::admin::manager::replicas::close_stale_marks;
 use crate::admin::manager::{self, Console, Permit, Survey, accepted, quote};
 use crate::admin::planner::{Limits, Sight, examine};
 use crate::admin::reshard::{Gathered, Keep, Operator, Transport};
+use crate::admin::{Result, failed};
 
 /// The greatest number of rounds in which a cluster is examined and repaired.
 const MAX_ROUNDS: usize = 5;
@@ -32,7 +32,7 @@ pub fn carry_out(
     options: &FixOptions,
     limits: &Limits,
     yes: bool,
-) -> io::Result<()> {
+) -> Result<()> {
     change(console, |console, run| {
         let mut healing = Healing::new(entry, access, options, yes);
         healing.gather(console, run)?;
@@ -54,7 +54,7 @@ fn repair(
     limits: &Limits,
     (options, yes): (&FixOptions, bool),
     doubts: &mut Vec<String>,
-) -> io::Result<()> {
+) -> Result<()> {
     let permit = Permit { yes, has_option: options.accept_misplaced };
     let (mut yes, mut has_read_journals) = (permit.yes, false);
     for _ in 0..MAX_ROUNDS {
@@ -74,12 +74,12 @@ fn repair(
         }
         console.say(format_args!("{repair}"));
         if !repair.is_whole() {
-            return Err(io::Error::other(
+            return Err(failed(
                 "not everything can be repaired like this: slotproof cluster fix does what it can",
             ));
         }
         if yes && !options.accept_empty_slots && repair.treatments.iter().any(|it| it.may_orphan) {
-            return Err(io::Error::other(manager::forgotten::CONSENT));
+            return Err(failed(manager::forgotten::CONSENT));
         }
         let question = "Send these commands? (type 'yes' to accept): ";
         if repair.treatments.iter().all(|it| !it.needs_consent) {
@@ -87,10 +87,10 @@ fn repair(
         } else if permit.is_granted(console, question)? {
             yes = true;
         } else {
-            return Err(io::Error::other(format!("no misplaced key was moved. {CONSENT}")));
+            return Err(failed(format!("no misplaced key was moved. {CONSENT}")));
         }
         if !yes {
-            return Err(io::Error::other("nothing was done"));
+            return Err(failed("nothing was done"));
         }
         if !repair.strangers.is_empty() {
             manager::introduce(console, &mut survey, &repair.strangers)?;
@@ -109,18 +109,16 @@ fn repair(
                 doubts.extend(operator.take_doubts());
                 let error = match (ended, done.left.into_values().next()) {
                     (Ok(_), None) => continue,
-                    (Ok(_), Some(values)) => {
-                        io::Error::other(format!("a key has two different values: {values}"))
-                    }
+                    (Ok(_), Some(values)) => failed(format!("a key has two different values: {values}")),
                     (Err(e), _) => e,
                 };
                 let text = format!(
                     "{error}\nThe repair has stopped. slotproof cluster fix {} can take a move back, and has the option --replace",
                     quote(entry)
                 );
-                return Err(io::Error::new(error.kind(), text));
+                return Err(error.reworded(|_| text));
             }
         }
     }
-    Err(io::Error::other("something is still wrong after several repairs"))
+    Err(failed("something is still wrong after several repairs"))
 }

@@ -1,20 +1,19 @@
 //! Gives a master to a shard that [has none](crate::admin::manager::masterless).
 
-use std::io;
-
 use slotproof_model::recipe::membership::Consent;
 use slotproof_model::{Flags, NodeId};
 
 use super::destroy;
 use crate::admin::manager::masterless::{Promotion, links, promotions};
-use crate::admin::manager::{Console, JOINING, Survey, accepted, counted, failed, within};
+use crate::admin::manager::{Console, JOINING, Survey, accepted, counted, within};
+use crate::admin::{Result, failed};
 
 impl Promotion {
     /// Sends the commands. All nodes must hear of the new master before one can follow it.
     ///
     /// # Errors
     /// When a node refuses, or does not hear of the new master.
-    pub(super) fn carry_out(&self, survey: &mut Survey) -> io::Result<()> {
+    pub(super) fn carry_out(&self, survey: &mut Survey) -> Result<()> {
         let (takeover, slots, follow) = self.steps();
         destroy::send(survey, takeover, Consent::Older)?;
         self.await_news(survey)?;
@@ -27,7 +26,7 @@ impl Promotion {
         follow.into_iter().try_for_each(|step| destroy::send(survey, step, Consent::Older))
     }
 
-    fn await_news(&self, survey: &Survey) -> io::Result<()> {
+    fn await_news(&self, survey: &Survey) -> Result<()> {
         if within(JOINING, || Ok(is_known(&survey.again()?, &self.master)))? {
             return Ok(());
         }
@@ -54,7 +53,7 @@ pub(super) fn promote(
     survey: &mut Survey,
     shards: &[Vec<NodeId>],
     yes: bool,
-) -> io::Result<()> {
+) -> Result<()> {
     let chosen = promotions(survey, shards)?;
     for (shard, promotion) in shards.iter().zip(&chosen) {
         let (links, master) = (links(survey, shard), survey.called(&promotion.master));

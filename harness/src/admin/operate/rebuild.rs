@@ -1,8 +1,6 @@
 //! Lets nodes join that have their keys and have lost their `nodes.conf`. The model has
 //! [chosen](slotproof_model::recipe::rebuild) their places.
 
-use std::io;
-
 use slotproof_model::recipe::membership::{Consent, Step};
 use slotproof_model::recipe::rebuild::Duplicate;
 use slotproof_model::{NodeId, Slot, SlotSet};
@@ -10,10 +8,11 @@ use slotproof_model::{NodeId, Slot, SlotSet};
 use super::{Run, destroy, fingerprint};
 use crate::admin::audit::cure::Cure;
 use crate::admin::manager::roster::Roster;
-use crate::admin::manager::{Console, Health, JOINING, Member, Survey, doubt, failed, meet, set_of, within};
+use crate::admin::manager::{Console, Health, JOINING, Member, Survey, meet, set_of, within};
+use crate::admin::{Error, Result, failed};
 
 /// Fails unless the master has had all writes of the duplicate, or has equal keys.
-pub(super) fn loses_nothing(console: &mut dyn Console, roster: &Roster, it: &Duplicate) -> io::Result<()> {
+pub(super) fn loses_nothing(console: &mut dyn Console, roster: &Roster, it: &Duplicate) -> Result<()> {
     if it.is_superseded {
         return Ok(());
     }
@@ -29,7 +28,7 @@ pub(super) fn loses_nothing(console: &mut dyn Console, roster: &Roster, it: &Dup
         "{node} and {master} have copies of one shard. {why}, and nothing shows that {master} has had all writes.\n\
          To give up the copy of {node}, add --discard-last-copy. To keep it aside, leave its address out"
     );
-    Err(if compared.is_ok() { failed(text) } else { doubt(text) })
+    Err(if compared.is_ok() { failed(text) } else { Error::Doubt(text) })
 }
 
 /// A slot without keys that its master gets last. Until then the cluster is down, so two equal copies
@@ -38,11 +37,11 @@ pub(super) struct LastSlot(NodeId, Slot);
 
 impl LastSlot {
     /// Takes such a slot out of these cures, if only equal keys allow a duplicate to join.
-    pub(super) fn withhold(roster: &mut Roster, cures: &mut [Cure]) -> io::Result<Option<Self>> {
+    pub(super) fn withhold(roster: &mut Roster, cures: &mut [Cure]) -> Result<Option<Self>> {
         if !cures.iter().any(|cure| matches!(cure, Cure::Demote(it) if !it.is_superseded)) {
             return Ok(None);
         }
-        let holders = roster.lone.iter_mut().map(Member::holder).collect::<io::Result<Vec<_>>>()?;
+        let holders = roster.lone.iter_mut().map(Member::holder).collect::<Result<Vec<_>>>()?;
         let is_free = |slot: &Slot| holders.iter().all(|it| !it.data.slots.contains(*slot));
         let masters = cures
             .iter_mut()
@@ -54,14 +53,14 @@ impl LastSlot {
         }))
     }
 
-    pub(super) fn assign(self, mut survey: Survey) -> io::Result<()> {
+    pub(super) fn assign(self, mut survey: Survey) -> Result<()> {
         survey.peer(&self.0)?.command(&["CLUSTER", "ADDSLOTS", &self.1.to_string()])?;
         await_joining(&mut survey, |_| true)
     }
 }
 
 /// Gives lone nodes their slots, and lets them join. Returns the address of a member.
-pub(super) fn join_masters(roster: &Roster, masters: &[(NodeId, SlotSet)]) -> io::Result<String> {
+pub(super) fn join_masters(roster: &Roster, masters: &[(NodeId, SlotSet)]) -> Result<String> {
     let access = &roster.survey.access;
     let views = roster.survey.members.iter().chain(&roster.lone).flat_map(|it| &it.view);
     let mut epoch = views.map(|seen| seen.epoch).max().unwrap_or(0);
@@ -91,7 +90,7 @@ pub(super) fn join_masters(roster: &Roster, masters: &[(NodeId, SlotSet)]) -> io
 
 /// Makes a duplicate a replica. A master with keys refuses REPLICATE, so it joins with a claim that
 /// loses. Unlike after FLUSHALL, it then usually keeps its copy until the master's has arrived.
-pub(super) fn demote(run: &mut Run, roster: &Roster, mut survey: Survey, it: &Duplicate) -> io::Result<()> {
+pub(super) fn demote(run: &mut Run, roster: &Roster, mut survey: Survey, it: &Duplicate) -> Result<()> {
     let mut node = ask_lone(roster, &it.node)?;
     let slots = node.holder()?.data.slots;
     add_slots(&mut node, &slots)?;
@@ -110,13 +109,13 @@ pub(super) fn demote(run: &mut Run, roster: &Roster, mut survey: Survey, it: &Du
     }
 }
 
-fn ask_lone(roster: &Roster, id: &NodeId) -> io::Result<Member> {
+fn ask_lone(roster: &Roster, id: &NodeId) -> Result<Member> {
     let address = roster.called(id);
     let node = Some(Member::at(&address, &roster.survey.access)?).filter(|it| it.id == *id && it.is_lone());
     node.ok_or_else(|| failed(format!("{address} has changed meanwhile. Run this command again")))
 }
 
-fn add_slots(node: &mut Member, slots: &SlotSet) -> io::Result<()> {
+fn add_slots(node: &mut Member, slots: &SlotSet) -> Result<()> {
     let missing = set_of(slots.iter_beyond(&node.slots).map(u16::from));
     if missing.is_empty() {
         return Ok(());
@@ -126,7 +125,7 @@ fn add_slots(node: &mut Member, slots: &SlotSet) -> io::Result<()> {
 }
 
 /// Repeats the survey until it shows the new members, and all nodes agree.
-fn await_joining(survey: &mut Survey, has_joined: impl Fn(&Survey) -> bool) -> io::Result<()> {
+fn await_joining(survey: &mut Survey, has_joined: impl Fn(&Survey) -> bool) -> Result<()> {
     let is_done = within(JOINING, || {
         *survey = survey.again()?;
         Ok(has_joined(survey) && Health::seen(survey).agree())

@@ -2,7 +2,6 @@
 //! history of each node.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::sync::Arc;
 
 use slotproof_model::NodeId;
@@ -13,7 +12,8 @@ use super::claim::Claim;
 use crate::admin::client::{Access, Lookout};
 use crate::admin::manager::placement::Seat;
 use crate::admin::manager::sightings::{self, Addresses};
-use crate::admin::manager::{Console, Survey, copies, failed};
+use crate::admin::manager::{Console, Survey, copies};
+use crate::admin::{Result, failed};
 
 /// One run of a command. [`change`](super::change) makes it, and judges it in the end.
 #[derive(Default)]
@@ -51,7 +51,7 @@ impl Run {
         console: &mut dyn Console,
         survey: &Survey,
         claimed: &Addresses,
-    ) -> io::Result<()> {
+    ) -> Result<()> {
         self.access = survey.access.clone();
         self.seats.extend(survey.members.iter().map(|it| (it.id, it.seat())));
         let mut new = survey.addresses();
@@ -79,7 +79,7 @@ impl Run {
 
     /// Like [`Self::begin`], for each node of the cluster. Such a run can move keys, with long time
     /// limits. So it also looks out for nodes that vanish.
-    pub(crate) fn begin_with_all(&mut self, console: &mut dyn Console, survey: &Survey) -> io::Result<()> {
+    pub(crate) fn begin_with_all(&mut self, console: &mut dyn Console, survey: &Survey) -> Result<()> {
         let nodes =
             survey.members.iter().map(|it| (it.address(), [it.id, it.role().master.unwrap_or(it.id)]));
         self.lookout = Some(Lookout::start(nodes.collect(), &survey.access));
@@ -93,7 +93,7 @@ impl Run {
         console: &mut dyn Console,
         survey: &Survey,
         nodes: &[NodeId],
-    ) -> io::Result<()> {
+    ) -> Result<()> {
         let shards = survey.shards_of(nodes);
         self.begin(console, survey, &shards)?;
         self.claim.retain(&shards);
@@ -113,8 +113,8 @@ impl Run {
     pub(super) fn reclaim(
         &mut self,
         console: &mut dyn Console,
-        look: impl Fn() -> io::Result<Survey>,
-    ) -> io::Result<Option<Survey>> {
+        look: impl Fn() -> Result<Survey>,
+    ) -> Result<Option<Survey>> {
         if !std::mem::take(&mut self.is_released) {
             return Ok(None);
         }

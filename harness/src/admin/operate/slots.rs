@@ -2,7 +2,6 @@
 //! them, and the operator sends them. This file asks the questions and tells what happens.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -17,11 +16,12 @@ use super::moves::{operator, show_warnings, step, stopped};
 use crate::admin::manager::hidden::Hidden;
 use crate::admin::manager::troubles::{Holders, holders, masters, troubles};
 use crate::admin::manager::{
-    AGREEMENT, Console, Health, Move, Survey, accepted, failed, forgotten, masterless, not_explored,
-    ranges_text, set_of, within,
+    AGREEMENT, Console, Health, Move, Survey, accepted, forgotten, masterless, not_explored, ranges_text,
+    set_of, within,
 };
 use crate::admin::planner::{CheckedRepair, Checker, MoveOptions, PlanFirst};
 use crate::admin::reshard::{Gathered, MoveStep, Operator, Transport};
+use crate::admin::{Result, failed};
 
 /// What no world of a repair has.
 const NOT_IN_WORLDS: &str =
@@ -56,12 +56,7 @@ impl<'a> SlotRepairs<'a> {
     }
 
     /// Reads the troubles of a survey in which these keys were counted. Returns an operator for it.
-    pub(super) fn look(
-        &mut self,
-        survey: &mut Survey,
-        health: &Health,
-        keys: Holders,
-    ) -> io::Result<Operator> {
+    pub(super) fn look(&mut self, survey: &mut Survey, health: &Health, keys: Holders) -> Result<Operator> {
         self.troubles =
             troubles(survey, |slot| keys.get(&slot).into_iter().flatten().map(|(id, _)| *id).collect());
         self.keys = keys;
@@ -116,7 +111,7 @@ impl<'a> SlotRepairs<'a> {
         health: &Health,
         hidden: &Hidden,
         slots: &[u16],
-    ) -> io::Result<()> {
+    ) -> Result<()> {
         let keys = holders(survey, hidden, slots)?;
         let mut operator = self.look(survey, health, keys)?;
         for (done, slot) in slots.iter().enumerate() {
@@ -135,7 +130,7 @@ impl<'a> SlotRepairs<'a> {
         health: &Health,
         hidden: &Hidden,
         gives_up_masters: bool,
-    ) -> io::Result<()> {
+    ) -> Result<()> {
         console.step(format_args!("Fixing slots coverage..."));
         let keys = holders(survey, hidden, &health.uncovered.iter().map(u16::from).collect::<Vec<_>>())?;
         let mut groups: [Vec<u16>; 3] = Default::default();
@@ -199,7 +194,7 @@ impl<'a> SlotRepairs<'a> {
         survey: &mut Survey,
         health: &Health,
         (take_back, without_absent): (bool, bool),
-    ) -> io::Result<()> {
+    ) -> Result<()> {
         let keys = health.open.iter().map(|open| (open.slot, open.keys.clone())).collect();
         let mut operator = self.look(survey, health, keys)?;
         if without_absent {
@@ -264,7 +259,7 @@ impl<'a> SlotRepairs<'a> {
         console: &mut dyn Console,
         survey: &mut Survey,
         health: &Health,
-    ) -> io::Result<()> {
+    ) -> Result<()> {
         let mut operator = self.look(survey, health, Holders::new())?;
         if self.closed_views(console, survey, &mut operator)? {
             within(AGREEMENT, || Ok(Health::of(&mut survey.again()?)?.agree()))?;
@@ -279,7 +274,7 @@ impl<'a> SlotRepairs<'a> {
         console: &mut dyn Console,
         survey: &Survey,
         operator: &mut Operator,
-    ) -> io::Result<bool> {
+    ) -> Result<bool> {
         let wrong = self.troubles.iter().filter_map(|(slot, trouble)| match trouble.owners[..] {
             [owner] if !trouble.is_open() => Some((*slot, owner)),
             _ => None,
@@ -302,7 +297,7 @@ impl<'a> SlotRepairs<'a> {
         operator: &mut Operator,
         slot: u16,
         at: (usize, usize),
-    ) -> io::Result<()> {
+    ) -> Result<()> {
         let owners = self.trouble(slot).owners.len();
         let owner = self.keeper(survey, slot).filter(|_| owners > 0);
         let owner = owner.ok_or_else(|| failed(format!("slot {slot} has lost its owner in the meantime")))?;
@@ -344,7 +339,7 @@ impl<'a> SlotRepairs<'a> {
         (it, repair, transport): (&Move, &CheckedRepair, Transport),
         gathered: &mut Gathered,
         at: (usize, usize),
-    ) -> io::Result<Option<MoveStep>> {
+    ) -> Result<Option<MoveStep>> {
         let (steps, how) = (split_at_recovery(&repair.steps).1, (self.how.keep(), transport));
         step(console, survey, it, at, &mut |observer| {
             operator.repair(it.slot, steps, how, gathered, observer)
@@ -359,7 +354,7 @@ fn tell(
     operator: &mut Operator,
     slots: &SlotSet,
     steps: &[Step],
-) -> io::Result<bool> {
+) -> Result<bool> {
     for step in steps {
         if let Step::Send { at, command: Command::Node(owner), .. } = step {
             let (at, owner) = (survey.called(at), survey.called(owner));
@@ -372,7 +367,7 @@ fn tell(
 }
 
 /// Whether all masters that answer serve clients.
-pub(super) fn is_up(survey: &mut Survey) -> io::Result<bool> {
+pub(super) fn is_up(survey: &mut Survey) -> Result<bool> {
     for member in survey.members.iter_mut().filter(|m| m.is_master()) {
         let info = member.peer.text(&["CLUSTER", "INFO"])?;
         if !info.lines().any(|l| l.trim() == "cluster_state:ok") {

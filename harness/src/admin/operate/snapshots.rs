@@ -1,7 +1,6 @@
 //! Lets the nodes that have got keys save them, if they have only snapshots. Until then a restart, or
 //! a copy of their files, lacks keys that the source has deleted.
 
-use std::io;
 use std::time::{Duration, Instant};
 
 use slotproof_model::NodeId;
@@ -12,9 +11,10 @@ use super::Run;
 use super::replace::follow::catch_up;
 use crate::admin::client::Peer;
 use crate::admin::client::info::refusal;
-use crate::admin::manager::{AGREEMENT, Console, failed, within};
+use crate::admin::manager::{AGREEMENT, Console, within};
 use crate::admin::observe::Reading;
 use crate::admin::resp::Value;
+use crate::admin::{Error, Result, failed};
 
 /// How long the masters may take for their snapshots, and then the replicas.
 const SAVE_LIMIT: Duration = Duration::from_secs(3600);
@@ -26,7 +26,7 @@ impl Run {
     ///
     /// # Errors
     /// When the snapshot of a master fails, or the operator stops the wait.
-    pub(super) fn save_targets(&mut self, console: &mut dyn Console, after: &Sightings) -> io::Result<bool> {
+    pub(super) fn save_targets(&mut self, console: &mut dyn Console, after: &Sightings) -> Result<bool> {
         let targets = Vec::from_iter(after.iter().filter(|(id, now)| self.has_got_keys(**id, now)));
         let targets = Vec::from_iter(targets.into_iter().map(|(id, _)| *id));
         let replicas = after.iter().filter(|(_, it)| it.holding.is_linked).filter_map(|(id, it)| {
@@ -48,17 +48,17 @@ impl Run {
     }
 
     /// Lets nodes save at the same time. A replica comes with its master.
-    fn save(&mut self, console: &mut dyn Console, nodes: Vec<(NodeId, Option<NodeId>)>) -> io::Result<bool> {
+    fn save(&mut self, console: &mut dyn Console, nodes: Vec<(NodeId, Option<NodeId>)>) -> Result<bool> {
         let (mut failures, mut refusals) = (Vec::new(), Vec::new());
-        let mut fail = |console: &mut dyn Console, (id, master): (NodeId, Option<NodeId>), e: io::Error| {
+        let mut fail = |console: &mut dyn Console, (id, master): (NodeId, Option<NodeId>), e: Error| {
             let text = format!(
                 "{} has no snapshot with its new keys, so a restart can lose them ({e}). Send it BGSAVE",
                 self.addresses[&id]
             );
-            match (master, e.kind()) {
+            match (master, e) {
                 // The snapshot of its master has the keys.
                 (Some(_), _) => console.warn(format_args!("{text}.")),
-                (None, io::ErrorKind::Unsupported) => refusals.push(format!("{text}.")),
+                (None, Error::Doubt(_)) => refusals.push(format!("{text}.")),
                 (None, _) => failures.push(text),
             }
         };
@@ -88,11 +88,11 @@ impl Run {
 
     /// Returns `None` for a node that does not rely on snapshots. A cache without files must not get
     /// one, because it would load the stale keys at its next start.
-    fn prepare(&self, (id, master): (NodeId, Option<NodeId>)) -> io::Result<Option<Snapshot>> {
+    fn prepare(&self, (id, master): (NodeId, Option<NodeId>)) -> Result<Option<Snapshot>> {
         let open = |id| Peer::at(&self.addresses[&id], &self.access);
         let mut peer = open(id)?;
         let relies = Reading::of_info(&mut peer)?.relies_on_snapshots(&mut peer)?;
-        if !relies.ok_or_else(|| unsupported("CONFIG GET does not show whether it saves any".into()))? {
+        if !relies.ok_or_else(|| Error::Doubt("CONFIG GET does not show whether it saves any".into()))? {
             return Ok(None);
         }
         if let Some(master) = master {
@@ -100,10 +100,6 @@ impl Run {
         }
         Ok(Some(Snapshot { peer, begun_s: None, failures: 0 }))
     }
-}
-
-fn unsupported(why: String) -> io::Error {
-    io::Error::new(io::ErrorKind::Unsupported, why)
 }
 
 /// A snapshot that begins after the last key has arrived. One that is running already does not count.
@@ -116,7 +112,7 @@ struct Snapshot {
 
 impl Snapshot {
     /// Returns whether the snapshot is on the disk.
-    fn advance(&mut self) -> io::Result<bool> {
+    fn advance(&mut self) -> Result<bool> {
         let clock_s = |reading: &Reading| reading.number("server_time_usec").map(|time| time / 1_000_000);
         let now = Reading::of_info(&mut self.peer)?;
         let saved_s = now.number("rdb_last_save_time").unwrap_or(0);
@@ -135,7 +131,7 @@ impl Snapshot {
                     return Ok(false);
                 }
                 Ok(reply) if reply.is_denied() || reply.is_unknown() => {
-                    return Err(unsupported(refusal(&reply)));
+                    return Err(Error::Doubt(refusal(&reply)));
                 }
                 Ok(_) if now.is_saving() || now.says("module_fork_in_progress", "1") => return Ok(false),
                 Ok(reply) => format!("BGSAVE: {}", refusal(&reply)),

@@ -1,10 +1,9 @@
 //! Finds out whether the nodes allow the way of moving slots that the options ask for.
 
-use std::io;
-
-use crate::admin::manager::{Console, Move, Survey, failed, jobs};
+use crate::admin::manager::{Console, Move, Survey, jobs};
 use crate::admin::observe::Reading;
 use crate::admin::planner::{MoveOptions, PlanFirst, Strategy};
+use crate::admin::{Result, failed};
 
 impl MoveOptions {
     /// Like [`Self::wanted`], and leaves out an atomic migration that the nodes would refuse.
@@ -16,7 +15,7 @@ impl MoveOptions {
         console: &mut dyn Console,
         survey: &mut Survey,
         moves: &[Move],
-    ) -> io::Result<Strategy> {
+    ) -> Result<Strategy> {
         let wanted = self.wanted()?;
         if wanted == Strategy::KeyByKey {
             return Ok(wanted);
@@ -48,7 +47,7 @@ impl MoveOptions {
 }
 
 /// Whether the first source runs Redis or Valkey, and the user has only the rights for a job there.
-fn needs_job(survey: &mut Survey, moves: &[Move]) -> io::Result<bool> {
+fn needs_job(survey: &mut Survey, moves: &[Move]) -> Result<bool> {
     let Some(first) = moves.first() else { return Ok(false) };
     let source = survey.peer(&first.from)?;
     // No slot has this number, so the request changes nothing.

@@ -7,6 +7,7 @@ use std::time::Instant;
 
 use slotproof_model::NodeId;
 
+use crate::admin::Result;
 use crate::admin::manager::{Console, Event, JobProgress, Move, Progress, Survey, Work};
 use crate::admin::observe::{Checked, Reading};
 
@@ -63,7 +64,7 @@ impl<'a> Tally<'a> {
 }
 
 /// Counts the keys that move, and takes each for an average key of its source.
-fn count(survey: &mut Survey, plan: &[Move]) -> io::Result<(u64, u64)> {
+fn count(survey: &mut Survey, plan: &[Move]) -> Result<(u64, u64)> {
     let mut slots: BTreeMap<NodeId, Vec<u16>> = BTreeMap::new();
     plan.iter().for_each(|it| slots.entry(it.from).or_default().push(it.slot));
     let (mut keys, mut bytes) = (0u64, 0u64);

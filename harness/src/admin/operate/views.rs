@@ -1,23 +1,19 @@
 //! What a change of members waits for in a linearizable cluster.
 
-use std::io;
 use std::time::Duration;
 
 use slotproof_model::NodeId;
 
-use crate::admin::manager::{Console, Survey, failed, within};
+use crate::admin::manager::{Console, Survey, within};
 use crate::admin::observe::{Link, Reading};
+use crate::admin::{Error, Result, failed};
 
 /// A replica rewrites its append-only file before it becomes a member.
 const JOINING: Duration = Duration::from_secs(300);
 const BALLOTS: Duration = Duration::from_secs(10);
 
 /// Waits until a replica with a link is a member, if its shard is linearizable. That of a pair joins later.
-pub(super) fn await_member(
-    console: &mut dyn Console,
-    survey: &mut Survey,
-    replica: NodeId,
-) -> io::Result<()> {
+pub(super) fn await_member(console: &mut dyn Console, survey: &mut Survey, replica: NodeId) -> Result<()> {
     let (address, mut looks) = (survey.called(&replica), 0);
     let has_joined = within(JOINING, || {
         let reading = Reading::take(survey.peer(&replica)?)?;
@@ -37,10 +33,7 @@ pub(super) fn await_member(
             console.step(format_args!("Waiting until {address} is a member of its shard"));
         }
         if console.stopped() {
-            return Err(io::Error::new(
-                io::ErrorKind::Interrupted,
-                "stopped while a replica was no member yet",
-            ));
+            return Err(Error::Interrupted("stopped while a replica was no member yet".into()));
         }
         Ok(false)
     })?;
@@ -52,11 +45,7 @@ pub(super) fn await_member(
 }
 
 /// Waits until those other replicas of a leaver's shard are members that can be, so that they take its place.
-pub(super) fn await_siblings(
-    console: &mut dyn Console,
-    survey: &mut Survey,
-    leaver: NodeId,
-) -> io::Result<()> {
+pub(super) fn await_siblings(console: &mut dyn Console, survey: &mut Survey, leaver: NodeId) -> Result<()> {
     let Some(master) = survey.member(&leaver).and_then(|it| it.master) else { return Ok(()) };
     let siblings = survey.members.iter().filter(|it| it.master == Some(master) && it.id != leaver);
     for id in Vec::from_iter(siblings.map(|it| it.id)) {
@@ -86,11 +75,7 @@ pub(super) fn has_views(survey: &mut Survey) -> bool {
 }
 
 /// Warns if a node joins a linearizable cluster without the setting.
-pub(super) fn warn_of_setting(
-    console: &mut dyn Console,
-    survey: &mut Survey,
-    node: NodeId,
-) -> io::Result<()> {
+pub(super) fn warn_of_setting(console: &mut dyn Console, survey: &mut Survey, node: NodeId) -> Result<()> {
     if has_views(survey) && Reading::take(survey.peer(&node)?)?.lacks_linearizable() {
         console.warn(format_args!(
             "{} lacks cluster-linearizable yes. Until it has that, it gets no slots and cannot replace a master.",

@@ -2,7 +2,6 @@
 //! servers would go on without end.
 
 use std::collections::BTreeSet;
-use std::io;
 use std::time::{Duration, Instant};
 
 use slotproof_model::recipe::Atomic;
@@ -10,8 +9,9 @@ use slotproof_model::{NodeId, SlotSet};
 
 use crate::admin::manager::jobs::{self, Cancel, MAX_ATTEMPTS, Phase, Record};
 use crate::admin::manager::shell::quote;
-use crate::admin::manager::{Console, JobProgress, Survey, failed};
+use crate::admin::manager::{Console, JobProgress, Survey};
 use crate::admin::observe::Reading;
+use crate::admin::{Error, Result, failed};
 
 /// The first and the longest pause between two looks at a job.
 const FIRST_PAUSE: Duration = Duration::from_millis(10);
@@ -132,7 +132,7 @@ impl Watch {
         survey: &mut Survey,
         stall_time: Duration,
         done: (usize, usize),
-    ) -> io::Result<()> {
+    ) -> Result<()> {
         let (mut pause, mut copied, mut first_retry) = (FIRST_PAUSE, 0, None);
         let (mut phase, mut advanced, mut counted) = (Phase::Starting, Instant::now(), Instant::now());
         let (mut ending, mut looked) = (None::<Instant>, Instant::now());
@@ -190,7 +190,7 @@ impl Watch {
         }
     }
 
-    fn end(&mut self, console: &mut dyn Console, survey: &mut Survey, cause: Cause) -> io::Result<()> {
+    fn end(&mut self, console: &mut dyn Console, survey: &mut Survey, cause: Cause) -> Result<()> {
         self.cause = Some(cause);
         if cause == Cause::Stopped && !self.is_own {
             return Err(self.goes_on(survey, "this run has not started it"));
@@ -208,7 +208,7 @@ impl Watch {
     }
 
     /// Returns the error for a job that is left to the servers.
-    fn goes_on(&self, survey: &Survey, why: &str) -> io::Error {
+    fn goes_on(&self, survey: &Survey, why: &str) -> Error {
         let text = format!(
             "{} goes on, because {why}. {}\nThis command waits for the job if you run it again. To cancel the job: slotproof \
              cluster fix {} --take-back",
@@ -217,7 +217,7 @@ impl Watch {
             quote(&survey.entry)
         );
         match self.cause {
-            Some(Cause::Stopped) => io::Error::new(io::ErrorKind::Interrupted, format!("stopped: {text}")),
+            Some(Cause::Stopped) => Error::Interrupted(format!("stopped: {text}")),
             _ => failed(text),
         }
     }
@@ -227,7 +227,7 @@ impl Watch {
     }
 
     /// Returns how many keys have reached the target. Redis hides them, and counts them only in INFO.
-    fn copied(&self, survey: &mut Survey) -> io::Result<usize> {
+    fn copied(&self, survey: &mut Survey) -> Result<usize> {
         let target = survey.peer(&self.to)?;
         if self.atomic == Atomic::Redis {
             return Ok(Reading::of_info(target)?.keys_so_far().saturating_sub(self.keys_at_target));

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
+use crate::admin::Result;
 use crate::admin::readiness::{Lack, Readiness, Reason, Weight};
 
 /// A cause for which a change is refused.

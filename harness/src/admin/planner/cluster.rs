@@ -2,13 +2,13 @@
 //! in a small world: only those with equal rules and equal settings.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::ops::{Deref, DerefMut};
 
 use slotproof_model::NodeId;
 
 use super::settings::Settings;
 use super::snapshot::{Facts, Node, Snapshot};
+use crate::admin::Result;
 use crate::admin::manager::Survey;
 
 /// The greatest number of lineups of one plan. Each can have as many worlds as a uniform cluster.
@@ -29,7 +29,7 @@ pub(super) struct Cluster {
 
 impl Cluster {
     /// Asks all members of a survey. Also returns the fields that they have reported.
-    pub(super) fn read(survey: &mut Survey) -> io::Result<(Self, Facts)> {
+    pub(super) fn read(survey: &mut Survey) -> Result<(Self, Facts)> {
         let (snapshot, facts) = Snapshot::read_with_facts(survey)?;
         Ok((Self { snapshot, settings: facts.settings.clone(), preferred: BTreeSet::new() }, facts))
     }

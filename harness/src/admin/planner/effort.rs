@@ -2,7 +2,6 @@
 //! refuse one that is safe.
 
 use std::cell::{Cell, RefCell};
-use std::io;
 use std::time::Duration;
 
 use super::laboratory::BeforeSearch;
@@ -10,6 +9,7 @@ use super::report::Report;
 use super::request::Limits;
 use super::tried::Harm;
 use crate::admin::manager::Console;
+use crate::admin::{Error, Result};
 use crate::report::check::limits::Limit;
 
 /// The greatest number of plans for one change.
@@ -27,8 +27,8 @@ pub(super) struct Planned {
 pub(super) fn with_processor_time<T>(
     console: &mut dyn Console,
     mut limits: Limits,
-    mut plan: impl FnMut(&Limits, BeforeSearch<'_>) -> io::Result<(Report, T)>,
-) -> io::Result<(Planned, T)> {
+    mut plan: impl FnMut(&Limits, BeforeSearch<'_>) -> Result<(Report, T)>,
+) -> Result<(Planned, T)> {
     let (wanted, console, has_searched) = (limits.time, RefCell::new(console), Cell::new(false));
     let announce = || {
         if !has_searched.replace(true) {
@@ -39,7 +39,7 @@ pub(super) fn with_processor_time<T>(
     };
     let mut plan = |limits: &Limits| {
         let (report, rest) = plan(limits, &announce)?;
-        io::Result::Ok((Planned { report, has_searched: has_searched.get() }, rest))
+        Ok::<_, Error>((Planned { report, has_searched: has_searched.get() }, rest))
     };
     for _ in 1..MAX_PLANS {
         let before = processor_time();

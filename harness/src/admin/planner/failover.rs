@@ -1,7 +1,6 @@
 //! Builds the small worlds for a manual failover. They contain slots that are open at the master.
 
 use std::collections::BTreeSet;
-use std::io;
 
 use slotproof_model::check::scenario::MAX_NODES;
 use slotproof_model::{Flags, NodeId};
@@ -18,6 +17,7 @@ use crate::admin::client::short;
 use crate::admin::manager::candidate::{Start, too_few_votes};
 use crate::admin::manager::{self, Survey};
 use crate::admin::observe::{Link, Reading};
+use crate::admin::{Result, failed};
 
 /// A replica that shall replace its master.
 #[derive(Clone, Debug)]
@@ -59,11 +59,11 @@ impl Successor {
     ///
     /// # Errors
     /// When it is a master, or can't replace its master in this way.
-    pub(super) fn find(survey: &mut Survey, how: manager::Way) -> io::Result<Self> {
+    pub(super) fn find(survey: &mut Survey, how: manager::Way) -> Result<Self> {
         let entry = survey.entry.clone();
-        let replica = survey.members.first().ok_or_else(|| io::Error::other("no node answers"))?;
+        let replica = survey.members.first().ok_or_else(|| failed("no node answers"))?;
         let Some(id) = replica.master.filter(|_| replica.flags.any(Flags::REPLICA)) else {
-            return Err(io::Error::other(format!(
+            return Err(failed(format!(
                 "{entry} is a master: name the replica that is to replace its master"
             )));
         };
@@ -76,7 +76,7 @@ impl Successor {
         };
         let is_ballot = reading.is_linearizable() && how != manager::Way::Takeover;
         if let Some(write) = reading.unapplied_write() {
-            return Err(io::Error::other(format!(
+            return Err(failed(format!(
                 "{entry} cannot be promoted: it could not apply a write of its master ({}), and lacks that write",
                 short(&write)
             )));
@@ -111,7 +111,7 @@ impl Successor {
             manager::Way::Takeover => None,
         };
         if let Some(why) = obstacle {
-            return Err(io::Error::other(format!("{entry} is not ready to replace its master: {why}")));
+            return Err(failed(format!("{entry} is not ready to replace its master: {why}")));
         }
         let open = master.iter().flat_map(|master| master.migrating.iter().chain(&master.importing));
         let (open, partners) = open.map(|(slot, node)| (*slot, *node)).unzip();

@@ -3,8 +3,6 @@
 //!
 //! **An unfinished plan permits nothing that the finished one could refuse.**
 
-use std::io;
-
 use super::accepted::{AcceptedRisks, Risk};
 use super::effort::{Planned, with_processor_time};
 use super::moves::{Choice, Moves};
@@ -12,7 +10,8 @@ use super::tried::{Harm, Tried};
 use super::{Faults, Limits, MoveTerms, Report, Strategy, Tool};
 use super::{MoveOptions, PlanFirst, briefing};
 use crate::admin::manager::replacement::Replacement;
-use crate::admin::manager::{Console, Event, Move, Survey, WayOn, accepted, before_first_slot};
+use crate::admin::manager::{Console, Event, Move, Survey, WayOn, accepted};
+use crate::admin::{Error, Result};
 use crate::report::check::limits::Limit;
 
 const USUAL_RISK: &str = "a crash can lose unsaved or unreplicated writes";
@@ -29,7 +28,7 @@ pub(crate) fn choose(
     moves: &[Move],
     how: &MoveOptions,
     terms: MoveTerms,
-) -> io::Result<Choice> {
+) -> Result<Choice> {
     let wanted = terms.strategy;
     let members = survey.members.len();
     let is_whole = |survey: &Survey| survey.members.len() == members;
@@ -57,12 +56,12 @@ pub(crate) fn choose(
     let faults = Faults { crashes, ..Faults::default() };
     let limits = Limits { faults, by: Tool::Slotproof, time: how.plan_time };
     let (planned, choice) = with_processor_time(console, limits, |limits, before_search| {
-        let read = Moves::read(survey, moves, Tool::Slotproof, terms);
-        if let (Err(e), Strategy::Atomic) = (&read, wanted) {
-            return Err(io::Error::new(e.kind(), format!("{e}\nNo slot was moved")));
-        }
+        let read = match Moves::read(survey, moves, Tool::Slotproof, terms) {
+            Err(e) if wanted == Strategy::Atomic => return Err(e.and_line("No slot was moved")),
+            read => read,
+        };
         read.and_then(|(moves, facts)| moves.without_comparison(before_search).plan(survey, &facts, limits))
-            .map_err(|e| before_first_slot(&e))
+            .map_err(|e| e.and_line("No slot was moved").before_first_step())
     })?;
     let words = Words {
         nothing: "no slot was moved",
@@ -81,7 +80,7 @@ pub(crate) fn allow_replacement(
     console: &mut dyn Console,
     replacement: &mut Replacement,
     how: &MoveOptions,
-) -> io::Result<()> {
+) -> Result<()> {
     let crashes = match how.plan_first {
         PlanFirst::Nothing => return Ok(()),
         PlanFirst::WithoutFaults => 0,
@@ -93,7 +92,7 @@ pub(crate) fn allow_replacement(
     let (planned, ()) = with_processor_time(console, limits, |limits, before_search| {
         Ok((super::replace::plan(replacement, limits, Some((how.accepted, before_search)))?, ()))
     })
-    .map_err(|e| WayOn::Repeat.after(&io::Error::new(e.kind(), format!("{e}\nNothing was changed"))))?;
+    .map_err(|e| e.and_line("Nothing was changed").before_first_step())?;
     let usual_risk = match replacement.needs_failover() {
         true => "a crash can lose unsaved or unreplicated writes, or stop the shard until you promote a node",
         false => USUAL_RISK,
@@ -123,7 +122,7 @@ fn judge(
     entry: &str,
     how: &MoveOptions,
     words: &Words,
-) -> io::Result<()> {
+) -> Result<()> {
     let risks = how.accepted;
     let Words { nothing, done, question, usual_risk } = words;
     let details = format!(
@@ -135,7 +134,7 @@ fn judge(
     };
     events.iter().for_each(|event| console.event(event));
     let refuse = |why: &str, options: &str, next: WayOn| {
-        Err(next.after(&io::Error::other(format!("{why}, so {nothing}. With {options} {done} nevertheless"))))
+        Err(Error::Refused(format!("{why}, so {nothing}. With {options} {done} nevertheless"), next))
     };
     let of_crash = objection_to_crashes(report).filter(|_| how.plan_first != PlanFirst::WithoutFaults);
     let mut objections = objections(report);

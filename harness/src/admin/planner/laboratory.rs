@@ -1,7 +1,6 @@
 //! Explores the small worlds of a plan one after the other within a time limit.
 
 use std::collections::HashMap;
-use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -10,6 +9,7 @@ use slotproof_model::check::scenario::{Evidence, Scenario};
 use super::stored;
 use super::trial::Trial;
 use super::tried::{Harm, Tried};
+use crate::admin::{Result, failed};
 use crate::report::check::limits::{Limit, Limits};
 use crate::report::check::{Method, Run};
 
@@ -23,14 +23,11 @@ pub(super) struct Laboratory<'a> {
     pub(super) max_states: usize,
     /// If it is present, a stored verdict takes the place of a search.
     pub(super) before_search: Option<BeforeSearch<'a>>,
-    known: HashMap<Scenario, Result>,
+    known: HashMap<Scenario, Arc<Run>>,
 }
 
 /// What a command does before it searches a world that has no stored verdict.
 pub(super) type BeforeSearch<'a> = &'a dyn Fn();
-
-/// The result of a world, with the world's own names.
-type Result = Arc<Run>;
 
 impl Laboratory<'_> {
     pub(super) fn new(time: Duration) -> Self {
@@ -55,7 +52,7 @@ impl Laboratory<'_> {
     ///
     /// # Errors
     /// When a scenario is invalid, which is a bug of the planner.
-    pub(super) fn explore(&mut self, trials: &[Trial], keep: Duration) -> io::Result<Vec<Tried>> {
+    pub(super) fn explore(&mut self, trials: &[Trial], keep: Duration) -> Result<Vec<Tried>> {
         let mut all = Vec::with_capacity(trials.len());
         for (n, trial) in trials.iter().enumerate() {
             let share = self.left().saturating_sub(keep) / (trials.len() - n) as u32;
@@ -81,7 +78,7 @@ impl Laboratory<'_> {
     ///
     /// # Errors
     /// As [`Self::explore`].
-    pub(super) fn one(&mut self, trial: &Trial, time: Duration) -> io::Result<Tried> {
+    pub(super) fn one(&mut self, trial: &Trial, time: Duration) -> Result<Tried> {
         let begun = Instant::now();
         let mut worst = self.exactly(trial, &trial.scenario, time)?;
         for guess in &trial.guesses {
@@ -99,7 +96,7 @@ impl Laboratory<'_> {
     }
 
     /// Explores one scenario of a trial.
-    fn exactly(&mut self, trial: &Trial, scenario: &Scenario, time: Duration) -> io::Result<Tried> {
+    fn exactly(&mut self, trial: &Trial, scenario: &Scenario, time: Duration) -> Result<Tried> {
         if let Some(before_search) = self.before_search {
             match stored::verdict(trial, scenario) {
                 Some(tried) => return Ok(tried),
@@ -111,18 +108,18 @@ impl Laboratory<'_> {
         let checked = match known {
             Some(known) => known,
             None => {
-                let checked = Result::new(self.search(scenario, time)?);
-                self.known.insert(scenario.clone(), Result::clone(&checked));
+                let checked = Arc::new(self.search(scenario, time)?);
+                self.known.insert(scenario.clone(), Arc::clone(&checked));
                 checked
             }
         };
-        Tried::of(trial, &checked).map_err(io::Error::other)
+        Tried::of(trial, &checked).map_err(failed)
     }
 
-    fn search(&self, scenario: &Scenario, time: Duration) -> io::Result<Run> {
+    fn search(&self, scenario: &Scenario, time: Duration) -> Result<Run> {
         let wrong = |e| {
             let text = scenario.to_toml().unwrap_or_default();
-            io::Error::other(format!("the plan's world is wrong: {e}\n{text}"))
+            failed(format!("the plan's world is wrong: {e}\n{text}"))
         };
         scenario.validate().map_err(wrong)?;
         let limits = Limits { time: Some(time), states: Some(self.max_states), ..Limits::default() };

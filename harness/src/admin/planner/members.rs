@@ -1,7 +1,5 @@
 //! Builds the small worlds for nodes that join or leave.
 
-use std::io;
-
 use slotproof_model::NodeId;
 use slotproof_model::check::scenario::Options;
 use slotproof_model::recipe::membership::{Role, Step, join, leave};
@@ -16,7 +14,7 @@ use super::trial::Trial;
 use super::{Faults, Limits, Part, Way, doubts, study};
 use crate::admin::client::Peer;
 use crate::admin::manager::{Add, Survey};
-use crate::admin::readiness;
+use crate::admin::{Result, failed, readiness};
 
 /// What these worlds leave out.
 const ELECTIONS: &str = "elections before the last command, which comes long before the node timeout";
@@ -45,23 +43,21 @@ pub(super) struct Leaver {
 ///
 /// # Errors
 /// When the node is not empty or knows other nodes, or there is no such master.
-pub(super) fn add(survey: &mut Survey, wanted: &Add, limits: &Limits, way: Way) -> io::Result<Report> {
+pub(super) fn add(survey: &mut Survey, wanted: &Add, limits: &Limits, way: Way) -> Result<Report> {
     let mut new = Survey::take(&wanted.node, &survey.access)?;
-    let joiner = new.members.first_mut().ok_or_else(|| io::Error::other("no node answers"))?;
+    let joiner = new.members.first_mut().ok_or_else(|| failed("no node answers"))?;
     let (id, node) = (joiner.id, joiner.address());
     if survey.member(&id).is_some() {
-        return Err(io::Error::other(format!("{node} is part of this cluster already")));
+        return Err(failed(format!("{node} is part of this cluster already")));
     }
     if joiner.view.len() > 1 || !joiner.slots.is_empty() || has_keys(&mut joiner.peer)? {
-        return Err(io::Error::other(format!(
-            "{node} has keys or slots, or knows other nodes: it would be refused"
-        )));
+        return Err(failed(format!("{node} has keys or slots, or knows other nodes: it would be refused")));
     }
-    let host = survey.members.first().map(|m| m.id).ok_or_else(|| io::Error::other("no node answers"))?;
+    let host = survey.members.first().map(|m| m.id).ok_or_else(|| failed("no node answers"))?;
     let master = match &wanted.master {
         Some(name) => {
             let found = survey.find(name).filter(|m| m.is_master());
-            Some(found.ok_or_else(|| io::Error::other(format!("there is no master {name}")))?.id)
+            Some(found.ok_or_else(|| failed(format!("there is no master {name}")))?.id)
         }
         None if wanted.replica => survey.neediest_master(&id).map(|m| m.id),
         None => None,
@@ -78,7 +74,7 @@ pub(super) fn add(survey: &mut Survey, wanted: &Add, limits: &Limits, way: Way) 
 }
 
 /// Whether a node has keys, also ones that it hides because it does not own their slots.
-fn has_keys(node: &mut Peer) -> io::Result<bool> {
+fn has_keys(node: &mut Peer) -> Result<bool> {
     Ok(node.shown_keys()? > 0 || node.hidden_keys()? > 0 || node.further_database()?.is_some())
 }
 

@@ -59,8 +59,6 @@ mod unforwarded;
 mod unmodified;
 mod words;
 
-use std::io;
-
 use slotproof_model::SlotSet;
 use slotproof_model::recipe::membership::{Consent, Step};
 
@@ -68,7 +66,7 @@ use crate::admin::client::Access;
 use crate::admin::manager::choose::{existing, gathered, master, unknown};
 use crate::admin::manager::removal::{named, removable};
 use crate::admin::manager::{self, Health, Move, Survey, copies};
-use crate::admin::readiness;
+use crate::admin::{Result, failed, readiness};
 
 pub use accepted::AcceptedRisks;
 pub use answer::{Answer, Remedy};
@@ -106,7 +104,7 @@ const MEMBER_STAYS: &str = "the new master does not fail permanently while it is
 ///
 /// # Errors
 /// When the cluster is not in order, the change is not possible, or a node does not answer.
-pub fn report(entry: &str, access: &Access, change: &Change, limits: &Limits) -> io::Result<Report> {
+pub fn report(entry: &str, access: &Access, change: &Change, limits: &Limits) -> Result<Report> {
     report_for(entry, access, change, limits, limits.by, Strategy::Auto)
 }
 
@@ -121,7 +119,7 @@ pub fn report_for(
     limits: &Limits,
     tool: Tool,
     strategy: Strategy,
-) -> io::Result<Report> {
+) -> Result<Report> {
     report_with(entry, access, change, limits, tool, strategy.into())
 }
 
@@ -136,7 +134,7 @@ pub fn report_with(
     limits: &Limits,
     tool: Tool,
     terms: MoveTerms,
-) -> io::Result<Report> {
+) -> Result<Report> {
     let way = Way { tool, ..Way::default() };
     let (mut survey, health) = at_rest(entry, access)?;
     let how = (limits, tool, terms);
@@ -181,7 +179,7 @@ pub fn report_with(
     study::answer(&snapshot, entry, &[part], (limits, way), notes)
 }
 
-fn removal(survey: &mut Survey, name: &str) -> io::Result<(members::Leaver, Vec<Step>)> {
+fn removal(survey: &mut Survey, name: &str) -> Result<(members::Leaver, Vec<Step>)> {
     let (id, _) = named(survey, name)?;
     let unlinked =
         survey.sight(&[id]).into_iter().filter(|(_, it)| !it.holding.is_linked).map(|(id, _)| id).collect();
@@ -199,15 +197,15 @@ pub fn report_slots(
     limits: &Limits,
     tool: Tool,
     terms: MoveTerms,
-) -> io::Result<Report> {
+) -> Result<Report> {
     let (slots, (survey, health)) = (existing(slots)?, at_rest(entry, access)?);
     plan_moves(survey, &health, |it| moves_of_slots(it, &slots, to), (limits, tool, terms))
 }
 
-fn moves_of_slots(survey: &Survey, slots: &SlotSet, to: &str) -> io::Result<Vec<Move>> {
-    let target = master(survey, to).ok_or_else(|| io::Error::other(unknown(to)))?;
+fn moves_of_slots(survey: &Survey, slots: &SlotSet, to: &str) -> Result<Vec<Move>> {
+    let target = master(survey, to).ok_or_else(|| failed(unknown(to)))?;
     let moves = Some(gathered(survey, slots, target)).filter(|moves| !moves.is_empty());
-    moves.ok_or_else(|| io::Error::other(format!("no slot has to move: {to} owns them already")))
+    moves.ok_or_else(|| failed(format!("no slot has to move: {to} owns them already")))
 }
 
 impl SavedCluster {
@@ -221,13 +219,13 @@ impl SavedCluster {
         limits: &Limits,
         tool: Tool,
         strategy: Strategy,
-    ) -> io::Result<Report> {
+    ) -> Result<Report> {
         let how = (limits, tool, strategy);
         match change {
             Change::Reshard(wanted) => self.plan_saved_moves(|it| wanted.moves(it), how),
             Change::Rebalance(wanted) => self.plan_saved_moves(|it| wanted.moves(it), how),
             Change::AddNode(_) => {
-                Err(io::Error::other("saved views do not show the new node: plan this on the live cluster"))
+                Err(failed("saved views do not show the new node: plan this on the live cluster"))
             }
             Change::DelNode(name) => self.plan_saved_part(|it| Ok(removal(it, name)?.0), limits, tool),
             Change::Failover(way) => {
@@ -246,15 +244,15 @@ impl SavedCluster {
         limits: &Limits,
         tool: Tool,
         strategy: Strategy,
-    ) -> io::Result<Report> {
+    ) -> Result<Report> {
         self.plan_saved_moves(|it| moves_of_slots(it, &existing(slots)?, to), (limits, tool, strategy))
     }
 
     fn plan_saved_moves(
         &self,
-        moves: impl FnOnce(&Survey) -> io::Result<Vec<Move>>,
+        moves: impl FnOnce(&Survey) -> Result<Vec<Move>>,
         (limits, tool, strategy): (&Limits, Tool, Strategy),
-    ) -> io::Result<Report> {
+    ) -> Result<Report> {
         let (mut survey, cluster, notes) = self.read()?;
         in_order(&survey, &Health::seen(&survey))?;
         let moves = moves(&survey)?;
@@ -264,10 +262,10 @@ impl SavedCluster {
 
     fn plan_saved_part<P: Part + 'static>(
         &self,
-        part: impl FnOnce(&mut Survey) -> io::Result<P>,
+        part: impl FnOnce(&mut Survey) -> Result<P>,
         limits: &Limits,
         tool: Tool,
-    ) -> io::Result<Report> {
+    ) -> Result<Report> {
         let (mut survey, cluster, notes) = self.read()?;
         let part = Box::new(part(&mut survey)?);
         study::answer(&cluster, &survey.entry, &[part], (limits, Way { tool, ..Way::default() }), notes)
@@ -275,7 +273,7 @@ impl SavedCluster {
 }
 
 /// Surveys a cluster. Returns an error if a job is under way, because no plan begins with one.
-fn at_rest(entry: &str, access: &Access) -> io::Result<(Survey, Health)> {
+fn at_rest(entry: &str, access: &Access) -> Result<(Survey, Health)> {
     let (mut survey, health) = manager::wait_for_agreement(entry, access)?;
     manager::jobs::none_under_way(&mut survey)?;
     Ok((survey, health))
@@ -284,9 +282,9 @@ fn at_rest(entry: &str, access: &Access) -> io::Result<(Survey, Health)> {
 fn plan_moves(
     mut survey: Survey,
     health: &Health,
-    moves: impl FnOnce(&Survey) -> io::Result<Vec<Move>>,
+    moves: impl FnOnce(&Survey) -> Result<Vec<Move>>,
     (limits, tool, terms): (&Limits, Tool, MoveTerms),
-) -> io::Result<Report> {
+) -> Result<Report> {
     in_order(&survey, health)?;
     let moves = moves(&survey)?;
     survey.require_databases(&moves)?;
@@ -295,18 +293,18 @@ fn plan_moves(
 }
 
 /// Returns an error if slots cannot be moved in this cluster.
-fn in_order(survey: &Survey, health: &Health) -> io::Result<()> {
+fn in_order(survey: &Survey, health: &Health) -> Result<()> {
     let entry = &survey.entry;
     if let Some(absent) = survey.absent.iter().find(|a| a.is_master) {
         let warnings = String::from_iter(replaced_targets(survey).iter().map(|text| format!("\n{text}")));
-        return Err(io::Error::other(format!("a master does not answer: {}{warnings}", absent.why)));
+        return Err(failed(format!("a master does not answer: {}{warnings}", absent.why)));
     }
     if health.is_good() {
         return Ok(());
     }
     let first =
         if survey.is_saved() { "audit with the same --file".into() } else { format!("plan {entry} fix") };
-    Err(io::Error::other(format!(
+    Err(failed(format!(
         "the cluster is not in order, so this change would be refused. First: slotproof {first}"
     )))
 }

@@ -2,7 +2,6 @@
 //! `slotproof cluster` alike.
 
 use std::collections::BTreeSet;
-use std::io;
 use std::time::Instant;
 
 use slotproof_model::recipe::Atomic;
@@ -26,7 +25,7 @@ use super::{
 };
 use crate::admin::manager::{Move, Survey, jobs};
 use crate::admin::observe::{Checked, Reading};
-use crate::admin::readiness;
+use crate::admin::{Error, Result, failed, readiness};
 
 /// How the slots of a change move.
 #[derive(Debug, Default)]
@@ -67,7 +66,7 @@ impl<'a> Moves<'a> {
         moves: &'a [Move],
         tool: Tool,
         terms: MoveTerms,
-    ) -> io::Result<(Self, Facts)> {
+    ) -> Result<(Self, Facts)> {
         let (mut cluster, facts) = Cluster::read(survey)?;
         let mut notes = doubts::notes(&cluster, &facts);
         doubts::assume_silent_replicas_run(&mut cluster, &mut notes);
@@ -83,7 +82,7 @@ impl<'a> Moves<'a> {
         moves: &'a [Move],
         tool: Tool,
         terms: MoveTerms,
-    ) -> io::Result<Self> {
+    ) -> Result<Self> {
         let mut wanted = terms.strategy;
         notes.exposure.narrow_to(moves.iter().flat_map(|it| [it.from, it.to]));
         let mut atomic = tool.atomic(&cluster, moves);
@@ -92,7 +91,7 @@ impl<'a> Moves<'a> {
             atomic = jobs::obstacle(survey, moves, &mut notes.warnings)?.map_or(atomic, Err);
         }
         if let (Err(why), Strategy::Atomic, [_, ..]) = (&atomic, wanted, moves) {
-            return Err(io::Error::other(format!("these slots cannot move by atomic migration: {why}")));
+            return Err(failed(format!("these slots cannot move by atomic migration: {why}")));
         }
         if notes.exposure.has_views() && !moves.is_empty() {
             let ordinary = notes.exposure.without_view().map(|nodes| {
@@ -110,7 +109,7 @@ impl<'a> Moves<'a> {
                 _ => None,
             };
             if let Some(why) = why {
-                return Err(io::Error::other(format!(
+                return Err(failed(format!(
                     "the slots of a linearizable shard move only by hand-over, and {why}"
                 )));
             }
@@ -156,7 +155,7 @@ impl<'a> Moves<'a> {
     ///
     /// # Errors
     /// When a source does not answer.
-    pub(super) fn without_plan(self, survey: &mut Survey) -> io::Result<Option<Atomic>> {
+    pub(super) fn without_plan(self, survey: &mut Survey) -> Result<Option<Atomic>> {
         let (Ok(atomic), Strategy::Auto | Strategy::Atomic) = (self.atomic.clone(), self.wanted) else {
             return Ok(None);
         };
@@ -179,7 +178,7 @@ impl<'a> Moves<'a> {
         survey: &mut Survey,
         facts: &Facts,
         limits: &Limits,
-    ) -> io::Result<(Report, Choice)> {
+    ) -> Result<(Report, Choice)> {
         let only_hands_over = self.atomic == Ok(Atomic::HandOver)
             && (self.wanted == Strategy::Atomic
                 || self.wanted == Strategy::Auto && self.tool.usual_way().is_none());
@@ -245,7 +244,7 @@ impl<'a> Moves<'a> {
     }
 
     /// Like [`Self::plan`], without the checks that ask a node.
-    pub(super) fn plan_saved(mut self, survey: &mut Survey, limits: &Limits) -> io::Result<Report> {
+    pub(super) fn plan_saved(mut self, survey: &mut Survey, limits: &Limits) -> Result<Report> {
         let takes_part = |master| self.moves.iter().any(|it| it.from == master || it.to == master);
         let failed = self.cluster.nodes.iter().find(|n| n.is_down && n.master.is_some_and(takes_part));
         if let Some(replica) = failed.filter(|_| self.atomic == Ok(Atomic::HandOver)) {
@@ -263,7 +262,7 @@ impl<'a> Moves<'a> {
     }
 
     /// Returns the report of the way that is taken, with its atomic migration.
-    fn explore(&self, by_way: &ByWay, limits: &Limits) -> io::Result<(Report, Option<Atomic>)> {
+    fn explore(&self, by_way: &ByWay, limits: &Limits) -> Result<(Report, Option<Atomic>)> {
         // Reads refuse no move.
         if !self.compares() {
             return self.choose_way(by_way, limits);
@@ -279,7 +278,7 @@ impl<'a> Moves<'a> {
         Ok((report, atomic))
     }
 
-    fn choose_way(&self, by_way: &ByWay, limits: &Limits) -> io::Result<(Report, Option<Atomic>)> {
+    fn choose_way(&self, by_way: &ByWay, limits: &Limits) -> Result<(Report, Option<Atomic>)> {
         let asked = Some(self.wanted).filter(|wanted| *wanted != Strategy::Auto);
         let fixed = asked.or(self.tool.usual_way());
         let atomic = self.atomic.as_ref().ok().copied();
@@ -330,7 +329,7 @@ impl<'a> Moves<'a> {
     }
 
     /// Adds to the error of some obstacles the options with which the slots move in spite of them.
-    fn with_way_past(&self, error: io::Error, by_way: &ByWay) -> io::Error {
+    fn with_way_past(&self, error: Error, by_way: &ByWay) -> Error {
         let Some(mut risks) = self.to_pass.filter(|_| self.tool == Tool::Slotproof) else { return error };
         let is_atomic = self.wanted == Strategy::Atomic;
         let own = if is_atomic { &by_way.atomic } else { &by_way.key_by_key };
@@ -344,18 +343,11 @@ impl<'a> Moves<'a> {
         let hands_over = self.atomic == Ok(Atomic::HandOver) && self.wanted != Strategy::KeyByKey;
         let is_free = hands_over && by_way.atomic.losses.is_empty() || self.is_guarded() && !is_atomic;
         let crashes = if is_free { "" } else { " --accept-crashes" };
-        io::Error::other(format!(
-            "{error}\nWith --accept-risk {risks}{crashes} the slots are moved nevertheless."
-        ))
+        failed(format!("{error}\nWith --accept-risk {risks}{crashes} the slots are moved nevertheless."))
     }
 
     /// Explores the way that the program takes in any case. The other one gets only what is known without a search.
-    fn usual_way(
-        &self,
-        way: Strategy,
-        by_way: &ByWay,
-        limits: &Limits,
-    ) -> io::Result<(Report, Option<Atomic>)> {
+    fn usual_way(&self, way: Strategy, by_way: &ByWay, limits: &Limits) -> Result<(Report, Option<Atomic>)> {
         let (atomic, other, of_other) = match way {
             Strategy::Atomic => (self.atomic.as_ref().ok().copied(), Strategy::KeyByKey, &by_way.key_by_key),
             _ => (None, Strategy::Atomic, &by_way.atomic),
@@ -415,7 +407,7 @@ impl<'a> Moves<'a> {
         }))
     }
 
-    fn one_way(&self, atomic: Option<Atomic>, by_way: &ByWay, limits: &Limits) -> io::Result<Report> {
+    fn one_way(&self, atomic: Option<Atomic>, by_way: &ByWay, limits: &Limits) -> Result<Report> {
         let way = Way { tool: self.tool, atomic, ..Way::default() };
         // No result of a crash stops a guarded move, so its command explores none.
         let skips_crashes = !self.compares() && atomic.is_none() && self.is_guarded();

@@ -1,15 +1,14 @@
 //! The options of a change that moves keys: how they move, what is explored first, and which risks
 //! the operator accepts.
 
-use std::io;
 use std::num::NonZeroU32;
 use std::time::Duration;
 
 use super::accepted::AcceptedRisks;
 use super::request::MoveTerms;
 use super::strategy::Strategy;
-use crate::admin::manager::failed;
 use crate::admin::reshard::Keep;
+use crate::admin::{Result, failed};
 
 /// How slots are moved. If an option of MIGRATE differs from its default, they move key by key.
 #[derive(Clone, Copy, Debug)]
@@ -81,7 +80,7 @@ impl MoveOptions {
     ///
     /// # Errors
     /// When they contradict each other.
-    pub(crate) fn wanted(&self) -> io::Result<Strategy> {
+    pub(crate) fn wanted(&self) -> Result<Strategy> {
         let Self { timeout_ms, pipeline, replace, .. } = *self;
         let has_timeout = timeout_ms != Self::default().timeout_ms;
         let of_migrate = [
@@ -107,7 +106,7 @@ impl MoveOptions {
     ///
     /// # Errors
     /// As `Self::wanted`.
-    pub fn terms(&self) -> io::Result<MoveTerms> {
+    pub fn terms(&self) -> Result<MoveTerms> {
         Ok(MoveTerms {
             strategy: self.wanted()?,
             max_rate: self.max_rate,

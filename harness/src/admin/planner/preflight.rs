@@ -1,10 +1,9 @@
 //! Puts the answer of [`readiness`](crate::admin::readiness) into the notes of a plan. It covers what the
 //! worlds know nothing of, such as the real keys, memory and users.
 
-use std::io;
-
 use super::evidence::add_new;
 use super::notes::Notes;
+use crate::admin::Result;
 use crate::admin::readiness::{Readiness, Reason, Weight, refuse_because};
 
 /// The results of checks that hold for only one way to move slots.
@@ -46,6 +45,6 @@ fn add(reason: Reason, notes: &mut Notes) {
 }
 
 /// Returns an error that names the obstacles, if there are any.
-pub(super) fn refuse(obstacles: &[String]) -> io::Result<()> {
+pub(super) fn refuse(obstacles: &[String]) -> Result<()> {
     refuse_because("these slots cannot be moved safely:", obstacles)
 }

@@ -1,13 +1,12 @@
 //! Finds a safer way to make a change. Each way is explored in the world in which the loss was
 //! found.
 
-use std::io;
-
 use super::cluster::Cluster;
 use super::crashes::End;
 use super::laboratory::Laboratory;
 use super::tried::{Harm, Tried};
 use super::{Faults, Part, Remedy, Way};
+use crate::admin::Result;
 
 /// Returns the first other way in which clients lose nothing, with its result. It must be safe
 /// in the world that has this position and this fault. A way that needs a dead master to start again
@@ -22,7 +21,7 @@ pub(super) fn find(
     (number, fault): (usize, &str),
     faults: Faults,
     way: &Way,
-) -> io::Result<Option<(Remedy, Tried)>> {
+) -> Result<Option<(Remedy, Tried)>> {
     for (text, other) in part.other_ways(snapshot, way) {
         if laboratory.left().is_zero() {
             break;

@@ -1,7 +1,6 @@
 //! Plans the replacement of a node. It consists of changes that have worlds of their own: a node joins,
 //! a replica replaces its master, and a node leaves. Each begins in the state that the one before leaves.
 
-use std::io;
 use std::sync::Arc;
 
 use slotproof_model::{Flags, NodeId, SLOTS, SlotSet};
@@ -19,17 +18,17 @@ use super::{Faults, Limits, Part, Way, doubts, preflight, study};
 use crate::admin::client::Access;
 use crate::admin::manager::replacement::{Replacement, Stage};
 use crate::admin::manager::{Seen, bytes, counted};
-use crate::admin::readiness;
+use crate::admin::{Result, failed, readiness};
 
 /// Plans `slotproof cluster replace`: the node at `new` takes the place of the node at `old` (both
 /// `host:port`). Of a replacement that was interrupted, only the remaining steps are planned.
 ///
 /// # Errors
 /// When the cluster is not in order, the new node cannot hold the data, or a node does not answer.
-pub fn report_replacement(old: &str, new: &str, access: &Access, limits: &Limits) -> io::Result<Report> {
+pub fn report_replacement(old: &str, new: &str, access: &Access, limits: &Limits) -> Result<Report> {
     let found = Replacement::find(old, new, access)?;
     let mut replacement =
-        found.ok_or_else(|| io::Error::other(format!("{old} has left the cluster of {new} already")))?;
+        found.ok_or_else(|| failed(format!("{old} has left the cluster of {new} already")))?;
     plan(&mut replacement, limits, None)
 }
 
@@ -39,7 +38,7 @@ pub(super) fn plan(
     replacement: &mut Replacement,
     limits: &Limits,
     command: Option<(AcceptedRisks, BeforeSearch<'_>)>,
-) -> io::Result<Report> {
+) -> Result<Report> {
     let (accepted, before_search) = command.unzip();
     let (cluster, facts) = Cluster::read(&mut replacement.survey)?;
     let mut notes = doubts::notes(&cluster, &facts);

@@ -1,14 +1,13 @@
 //! Plans a change from saved views. They show neither keys nor settings, so **such a plan can find a
 //! loss, and is never SAFE**.
 
-use std::io;
-
 use super::cluster::Cluster;
 use super::exposure::Exposure;
 use super::notes::Notes;
 use super::server::Server;
 use super::snapshot::{Facts, Snapshot};
 use crate::admin::manager::{SavedViews, Survey};
+use crate::admin::{Result, failed};
 
 /// A cluster that is known only from saved views.
 #[derive(Clone, Debug, Default)]
@@ -24,11 +23,9 @@ pub struct SavedCluster {
 
 impl SavedCluster {
     /// Returns what a live cluster would be asked for.
-    pub(super) fn read(&self) -> io::Result<(Survey, Cluster, Notes)> {
+    pub(super) fn read(&self) -> Result<(Survey, Cluster, Notes)> {
         if self.views.views().is_empty() {
-            return Err(io::Error::other(
-                "a plan needs CLUSTER NODES or nodes.conf: --cluster check shows no epochs",
-            ));
+            return Err(failed("a plan needs CLUSTER NODES or nodes.conf: --cluster check shows no epochs"));
         }
         let survey = self.views.survey(self.entry.as_deref())?;
         let server = self.server.clone().unwrap_or_else(|| Server::new(|_| None, None));

@@ -8,6 +8,7 @@ use slotproof_model::recipe::Atomic;
 use slotproof_model::rules::{Coverage, Product, Rules, Version, parse_version};
 
 use super::settings::Settings;
+use crate::admin::Result;
 use crate::admin::client::info::version;
 use crate::admin::client::short;
 

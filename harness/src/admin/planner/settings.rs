@@ -3,11 +3,10 @@
 //! **A directive that a node does not report is not assumed.** Each world in which it can matter is
 //! explored with its default and with the opposite value.
 
-use std::io;
-
 use slotproof_model::Rules;
 use slotproof_model::check::scenario::DirectiveSpec;
 
+use crate::admin::Result;
 use crate::admin::client::Peer;
 use crate::admin::resp::Value;
 
@@ -108,7 +107,7 @@ impl Settings {
     ///
     /// # Errors
     /// When the connection fails.
-    pub(super) fn read(peer: &mut Peer) -> io::Result<Self> {
+    pub(super) fn read(peer: &mut Peer) -> Result<Self> {
         let requests: Vec<_> = DIRECTIVES.iter().map(|it| vec!["CONFIG", "GET", it.name]).collect();
         let replies = peer.call_all(&requests)?;
         let mut settings = Self::default();

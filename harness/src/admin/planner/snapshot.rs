@@ -2,7 +2,6 @@
 //! It contains no connections, so recorded clusters can be planned too.
 
 use std::collections::BTreeMap;
-use std::io;
 
 use slotproof_model::{Flags, NodeId, SlotSet};
 
@@ -11,6 +10,7 @@ use super::settings::Settings;
 use crate::admin::manager::parallel::side_by_side;
 use crate::admin::manager::{Member, SavedViews, Seen, Survey, quote};
 use crate::admin::observe::{Policy, Reading};
+use crate::admin::{Result, failed};
 
 /// A node, according to itself.
 #[derive(Clone, Debug)]
@@ -90,10 +90,10 @@ impl Node {
     }
 
     /// Asks a member for the facts that a survey does not contain.
-    fn read(member: &mut Member) -> io::Result<(Self, Facts)> {
+    fn read(member: &mut Member) -> Result<(Self, Facts)> {
         let peer = &mut member.peer;
         let reading = Reading::take(peer)?.required(peer)?;
-        reading.cluster.as_ref().map_err(|why| io::Error::other(format!("{}: {why}", peer.address())))?;
+        reading.cluster.as_ref().map_err(|why| failed(format!("{}: {why}", peer.address())))?;
         let mut server = Server::new(|name| reading.field(name), reading.cluster_rules(peer)?.as_deref());
         if server.hands_over() && !peer.hands_over()? {
             server = server.without_jobs();
@@ -159,12 +159,12 @@ impl Snapshot {
     ///
     /// # Errors
     /// When a member does not answer, or its answer is invalid.
-    pub fn read(survey: &mut Survey) -> io::Result<Self> {
+    pub fn read(survey: &mut Survey) -> Result<Self> {
         Ok(Self::read_with_facts(survey)?.0)
     }
 
     /// Like [`Self::read`], and keeps what the nodes have reported.
-    pub(super) fn read_with_facts(survey: &mut Survey) -> io::Result<(Self, Facts)> {
+    pub(super) fn read_with_facts(survey: &mut Survey) -> Result<(Self, Facts)> {
         let limit = survey.access.patience.saturating_mul(3);
         let members = std::mem::take(&mut survey.members);
         let count = members.len();
@@ -183,7 +183,7 @@ impl Snapshot {
             nodes.push(node);
         }
         if nodes.len() < count {
-            return Err(io::Error::other("a node did not answer in time"));
+            return Err(failed("a node did not answer in time"));
         }
         Ok((Self::with_absent(nodes, survey), facts))
     }

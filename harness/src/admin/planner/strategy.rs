@@ -9,6 +9,7 @@ use slotproof_model::NodeId;
 use slotproof_model::recipe::Atomic;
 
 use super::snapshot::{Node, Snapshot};
+use crate::admin::Result;
 use crate::admin::manager::Move;
 
 /// The way in which slots move.

@@ -3,7 +3,6 @@
 //! follow worlds in which something is slow or a node returns late, and those with more and more crashes.
 
 use std::collections::{BTreeSet, HashSet};
-use std::io;
 
 use slotproof_model::check::scenario::Scenario;
 
@@ -17,6 +16,7 @@ use super::server::RulesUsed;
 use super::trial::{Round, Trial};
 use super::tried::{Cause, Harm, Tried};
 use super::{Answer, Limits, Part, Way, remedy, stored};
+use crate::admin::Result;
 
 /// A world of one part of the change.
 struct World {
@@ -49,7 +49,7 @@ pub(super) fn answer(
     parts: &[Box<dyn Part>],
     how: (&Limits, Way),
     notes: Notes,
-) -> io::Result<Report> {
+) -> Result<Report> {
     answer_with(snapshot, entry, parts, how, notes, None)
 }
 
@@ -61,7 +61,7 @@ pub(super) fn answer_with(
     (limits, way): (&Limits, Way),
     mut notes: Notes,
     before_search: Option<BeforeSearch<'_>>,
-) -> io::Result<Report> {
+) -> Result<Report> {
     let (lineups, left_out) = snapshot.lineups();
     if lineups.len() > 1 {
         notes.not_tried.push(
@@ -150,7 +150,7 @@ impl Study<'_> {
     }
 
     /// Explores the worlds of one round.
-    fn explore(&mut self, worlds: &[World]) -> io::Result<()> {
+    fn explore(&mut self, worlds: &[World]) -> Result<()> {
         let is_decided = |world: &&World| self.is_known(&world.trial, Harm::Unreachable);
         let (decided, worlds): (Vec<&World>, Vec<&World>) = worlds.iter().partition(is_decided);
         self.answer.decided += decided.len();
@@ -174,7 +174,7 @@ impl Study<'_> {
     }
 
     /// Adds a result to the answer, with its cause and a way to avoid its harm. Returns that cause.
-    fn record(&mut self, world: &World, mut tried: Tried) -> io::Result<Cause> {
+    fn record(&mut self, world: &World, mut tried: Tried) -> Result<Cause> {
         let cause = self.cause(&world.trial, &tried)?;
         tried.cause = cause;
         if tried.harm() >= Harm::Unreachable && tried.cause == Cause::Change && !tried.is_stored {
@@ -210,7 +210,7 @@ impl Study<'_> {
     }
 
     /// Returns the cause of the harm that was found in a trial.
-    fn cause(&mut self, trial: &Trial, tried: &Tried) -> io::Result<Cause> {
+    fn cause(&mut self, trial: &Trial, tried: &Tried) -> Result<Cause> {
         let harm = tried.harm();
         if harm == Harm::None {
             return Ok(Cause::Change);

@@ -10,6 +10,7 @@ use super::draft::{DESTROYED, GOAL, MISSED};
 use super::evidence::{Conditions, add_new};
 use super::trial::{Round, Trial};
 use super::words::Words;
+use crate::admin::Result;
 use crate::report::check::Run;
 use crate::report::check::limits::Limit;
 use crate::report::check::property_in_words;

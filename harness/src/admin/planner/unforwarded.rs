@@ -3,7 +3,6 @@
 //! the faults.
 
 use std::collections::BTreeSet;
-use std::io;
 
 use slotproof_model::NodeId;
 use slotproof_model::recipe::Atomic;
@@ -12,6 +11,7 @@ use super::notes::Notes;
 use super::snapshot::Snapshot;
 use super::trial::Round;
 use super::tried::{Finding, Harm, Tried};
+use crate::admin::Result;
 use crate::admin::client::info::Info;
 use crate::admin::manager::{Move, Survey};
 use crate::admin::observe::Reading;
@@ -51,7 +51,7 @@ pub(super) fn check(
     snapshot: &Snapshot,
     moves: &[Move],
     atomic: Atomic,
-) -> io::Result<Notes> {
+) -> Result<Notes> {
     let mut counters = Vec::new();
     let mut notes = Notes::default();
     for source in moves.iter().map(|it| it.from).collect::<BTreeSet<NodeId>>() {
@@ -87,7 +87,7 @@ pub(super) fn check(
 }
 
 /// Returns the loss of a job of Valkey, if one of its masters has keys in several databases.
-fn wrong_database(survey: &mut Survey, moves: &[Move]) -> io::Result<Option<Tried>> {
+fn wrong_database(survey: &mut Survey, moves: &[Move]) -> Result<Option<Tried>> {
     for master in BTreeSet::from_iter(moves.iter().flat_map(|it| [it.from, it.to])) {
         let Some(database) = survey.peer(&master)?.further_database()? else { continue };
         let finding = Finding {
@@ -117,7 +117,7 @@ fn wrong_database(survey: &mut Survey, moves: &[Move]) -> io::Result<Option<Trie
 ///
 /// # Errors
 /// When a source does not answer.
-pub(super) fn unrouted(survey: &mut Survey, snapshot: &Snapshot, moves: &[Move]) -> io::Result<Notes> {
+pub(super) fn unrouted(survey: &mut Survey, snapshot: &Snapshot, moves: &[Move]) -> Result<Notes> {
     let (mut notes, [msetex, _]) = (Notes::default(), &UNFORWARDED);
     let is_valkey = |id: &NodeId| {
         snapshot

@@ -2,11 +2,11 @@
 //! full stop.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 
 use slotproof_model::{NodeId, key_slot};
 
 use super::cluster::Cluster;
+use crate::admin::Result;
 use crate::admin::manager::{Move, Survey, counted, quote};
 use crate::admin::observe::{Checked, Reading};
 use crate::admin::reshard::Claim;
@@ -20,7 +20,7 @@ pub(super) fn reads_at_replicas(
     survey: &mut Survey,
     cluster: &Cluster,
     moves: &[Move],
-) -> io::Result<Option<String>> {
+) -> Result<Option<String>> {
     let sources = BTreeSet::from_iter(moves.iter().map(|it| it.from));
     let replicas = cluster.nodes.iter().filter(|node| node.master.is_some_and(|id| sources.contains(&id)));
     let mut read = Vec::new();
@@ -49,7 +49,7 @@ pub(super) fn oversized_values(
     survey: &mut Survey,
     moves: &[Move],
     checked: &Checked,
-) -> io::Result<Vec<String>> {
+) -> Result<Vec<String>> {
     // Only a target with a replica needs a journal.
     let targets = BTreeSet::from_iter(moves.iter().map(|it| it.to));
     let followed = BTreeSet::from_iter(targets.into_iter().filter(|id| survey.replicas_of(id) > 0));

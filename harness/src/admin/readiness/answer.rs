@@ -1,11 +1,11 @@
 //! The answer of a check: the reasons for which nodes are not ready, or are not known to be.
 
 use std::fmt;
-use std::io;
 
 use slotproof_model::NodeId;
 
 use crate::admin::manager::counted;
+use crate::admin::{Result, failed};
 
 /// The greatest number of obstacles that an error names.
 const MAX_OBSTACLES: usize = 10;
@@ -170,7 +170,7 @@ impl Readiness {
 }
 
 /// Returns an error with this first line, if there are obstacles.
-pub(crate) fn refuse_because(headline: &str, obstacles: &[String]) -> io::Result<()> {
+pub(crate) fn refuse_because(headline: &str, obstacles: &[String]) -> Result<()> {
     if obstacles.is_empty() {
         return Ok(());
     }
@@ -179,5 +179,5 @@ pub(crate) fn refuse_because(headline: &str, obstacles: &[String]) -> io::Result
     if obstacles.len() > MAX_OBSTACLES {
         text += &format!("\n    - and {}.", counted(obstacles.len() - MAX_OBSTACLES, "other obstacle"));
     }
-    Err(io::Error::other(text))
+    Err(failed(text))
 }

@@ -2,12 +2,12 @@
 //! brings these along, and replication brings only the functions.
 
 use std::collections::BTreeMap;
-use std::io;
 
 use super::answer::{Lack, Weight};
 use super::context::Check;
 use super::nodes::Node;
 use super::users::{Missing, User};
+use crate::admin::Result;
 use crate::admin::client::info::{Told, refusal};
 use crate::admin::client::short;
 use crate::admin::observe::{Commands, Reading, described};
@@ -32,7 +32,7 @@ const FUNCTIONS: List = List { lack: Lack::Functions, request: &["FUNCTION", "LI
 
 impl Check<'_> {
     /// Checks the commands and the users. `weight` is that of a user who would miss something.
-    pub(super) fn serves_clients(&mut self, owner: &Node, node: &Node, weight: Weight) -> io::Result<()> {
+    pub(super) fn serves_clients(&mut self, owner: &Node, node: &Node, weight: Weight) -> Result<()> {
         let (from, name) = (&owner.address, node.name());
         let (used, known) = match self.commands(owner, node)? {
             Ok(both) => both,
@@ -91,7 +91,7 @@ impl Check<'_> {
     }
 
     /// Checks that a node has each library of functions of the owner, with the same code.
-    pub(super) fn has_functions(&mut self, owner: &Node, node: &Node) -> io::Result<()> {
+    pub(super) fn has_functions(&mut self, owner: &Node, node: &Node) -> Result<()> {
         if has_no_functions(owner) {
             return Ok(());
         }
@@ -143,7 +143,7 @@ impl Check<'_> {
         list: &List,
         is_likely: bool,
         [question, why]: [String; 2],
-    ) -> io::Result<()> {
+    ) -> Result<()> {
         let mut is_denied = false;
         let mut is_renamed = false;
         for node in nodes {
@@ -168,7 +168,7 @@ impl Check<'_> {
     }
 
     /// Returns the commands that clients of the owner have used, and those of them that the node has.
-    fn commands(&mut self, owner: &Node, node: &Node) -> io::Result<Told<(Commands, Commands)>> {
+    fn commands(&mut self, owner: &Node, node: &Node) -> Result<Told<(Commands, Commands)>> {
         let peer = self.survey.peer(&owner.id)?;
         let used = match Reading::take_sections(peer, &["commandstats"])?.info {
             Ok(counters) => {
@@ -187,7 +187,7 @@ impl Check<'_> {
     }
 
     /// Returns the users of a node, or `None` if its release has no ACL.
-    fn users(&mut self, node: &Node) -> io::Result<Told<Option<BTreeMap<String, User>>>> {
+    fn users(&mut self, node: &Node) -> Result<Told<Option<BTreeMap<String, User>>>> {
         // Elsewhere an unknown command was renamed, and the node may have users.
         let may_lack_acl =
             node.is_before(6) || node.is_slotproof() && node.reading.field("handover_version").is_none();
@@ -198,7 +198,7 @@ impl Check<'_> {
     }
 
     /// Returns the code of each library of a node.
-    fn libraries(&mut self, node: &Node) -> io::Result<Told<BTreeMap<String, String>>> {
+    fn libraries(&mut self, node: &Node) -> Result<Told<BTreeMap<String, String>>> {
         if has_no_functions(node) {
             return Ok(Ok(BTreeMap::new()));
         }

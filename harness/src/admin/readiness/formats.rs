@@ -2,7 +2,6 @@
 //! end with the RDB version of the source, and the target passes them on to its replicas unchanged.
 
 use std::collections::BTreeSet;
-use std::io;
 
 use slotproof_node::data::EncodingLimits;
 use slotproof_node::rdb::{self, BadPayload};
@@ -10,6 +9,7 @@ use slotproof_node::rdb::{self, BadPayload};
 use super::answer::{Lack, Weight};
 use super::context::{Check, Transfer, key_name};
 use super::nodes::Node;
+use crate::admin::Result;
 use crate::admin::client::short;
 use crate::admin::resp::Value;
 
@@ -22,7 +22,7 @@ pub(super) const CORE_TYPES: [&str; 7] = ["string", "list", "set", "zset", "hash
 const DUMPS_OF_TYPE: usize = 20;
 
 impl Check<'_> {
-    pub(super) fn target_reads_keys(&mut self, transfer: &Transfer<'_>) -> io::Result<()> {
+    pub(super) fn target_reads_keys(&mut self, transfer: &Transfer<'_>) -> Result<()> {
         let Transfer { source, target, keys, .. } = transfer;
         let names: Vec<Vec<u8>> =
             keys.samples.iter().chain(keys.large.iter().map(|(_, key)| key).take(100)).cloned().collect();
@@ -72,7 +72,7 @@ impl Check<'_> {
     }
 
     /// Says why the reader refuses the version of the source's dumps.
-    fn version_problem(&mut self, transfer: &Transfer<'_>, reader: &Node) -> io::Result<Option<String>> {
+    fn version_problem(&mut self, transfer: &Transfer<'_>, reader: &Node) -> Result<Option<String>> {
         let source = transfer.source;
         let mut version = self.written_version(source)?;
         if let (None, Some(key)) = (version, transfer.keys.samples.first()) {
@@ -101,7 +101,7 @@ impl Check<'_> {
     }
 
     /// Returns the RDB version of the dumps that a node writes. FUNCTION DUMP shows it without a key.
-    pub(super) fn written_version(&mut self, node: &Node) -> io::Result<Option<u16>> {
+    pub(super) fn written_version(&mut self, node: &Node) -> Result<Option<u16>> {
         if let Some(known) = self.versions.get(&node.id) {
             return Ok(*known);
         }
@@ -111,7 +111,7 @@ impl Check<'_> {
     }
 
     /// Whether a node accepts dumps of this version, if that can be found out.
-    pub(super) fn accepts(&mut self, node: &Node, version: u16) -> io::Result<Option<bool>> {
+    pub(super) fn accepts(&mut self, node: &Node, version: u16) -> Result<Option<bool>> {
         if node.is_slotproof() {
             return self.slotproof_accepts(node, version);
         }
@@ -127,7 +127,7 @@ impl Check<'_> {
     /// A Slotproof node reads more versions than it writes, and its version does not say which. So a
     /// master gets a payload that has this RDB version and no valid content. It refuses the payload in
     /// any case, and the error shows why.
-    fn slotproof_accepts(&mut self, node: &Node, version: u16) -> io::Result<Option<bool>> {
+    fn slotproof_accepts(&mut self, node: &Node, version: u16) -> Result<Option<bool>> {
         if reads(FIRST_OF_VALKEY, version) {
             return Ok(Some(true));
         }
@@ -146,7 +146,7 @@ impl Check<'_> {
         source: &Node,
         reader: &Node,
         typed: &[(&[u8], &str)],
-    ) -> io::Result<Option<String>> {
+    ) -> Result<Option<String>> {
         let Some((key, kind)) = typed.iter().find(|(_, kind)| !CORE_TYPES.contains(kind)) else {
             return Ok(None);
         };
@@ -168,7 +168,7 @@ impl Check<'_> {
     }
 
     /// Returns the names of the modules of a node, if it lists them.
-    pub(super) fn modules(&mut self, node: &Node) -> io::Result<Option<BTreeSet<String>>> {
+    pub(super) fn modules(&mut self, node: &Node) -> Result<Option<BTreeSet<String>>> {
         let Value::Array(modules) = self.survey.peer(&node.id)?.call(&["MODULE", "LIST"])? else {
             return Ok(None);
         };
@@ -186,7 +186,7 @@ impl Check<'_> {
         source: &Node,
         reader: &Node,
         typed: impl Iterator<Item = (&'k [u8], &'k str)>,
-    ) -> io::Result<Option<String>> {
+    ) -> Result<Option<String>> {
         let (mut dumped, mut is_refused): (Vec<&str>, bool) = (Vec::new(), false);
         for (key, kind) in typed {
             if dumped.iter().filter(|known| **known == kind).count() >= DUMPS_OF_TYPE {
@@ -214,7 +214,7 @@ impl Check<'_> {
 
     /// Notes that the source has hashes with expiring fields, unless the reader has such fields too.
     /// The version of the dumps does not show this: a Slotproof node raises it only for these hashes.
-    fn note_expiring_fields(&mut self, source: &Node, reader: &Node) -> io::Result<()> {
+    fn note_expiring_fields(&mut self, source: &Node, reader: &Node) -> Result<()> {
         if !source.reading.field("db0").is_some_and(has_expiring_fields) {
             return Ok(());
         }

@@ -1,11 +1,11 @@
 //! Lists and measures the keys that are to move, within a limit of work.
 
 use std::collections::BTreeSet;
-use std::io;
 use std::time::{Duration, Instant};
 
 use slotproof_model::key_slot;
 
+use crate::admin::Result;
 use crate::admin::client::Peer;
 use crate::admin::observe::Size;
 use crate::admin::resp::Value;
@@ -96,7 +96,7 @@ impl Keys {
         is_slotproof: bool,
         slots: &[u16],
         budget: &mut Budget,
-    ) -> io::Result<Self> {
+    ) -> Result<Self> {
         let (mut keys, databases) = (Self { stride: 1, ..Self::default() }, source.databases()?);
         let share = budget.keys / budget.transfers.max(1) / databases.len();
         for database in databases {
@@ -119,7 +119,7 @@ impl Keys {
         is_slotproof: bool,
         slots: &[u16],
         (most, budget): (usize, &Budget),
-    ) -> io::Result<()> {
+    ) -> Result<()> {
         let mut counts: Vec<(u16, usize)> = source.keys_in_database(slots)?.into_iter().collect();
         let count = counts.iter().map(|(_, n)| *n).fold(0, usize::saturating_add);
         let (most, before) = (share(counts.iter().map(|(_, n)| *n).collect(), most), self.listed);
@@ -156,7 +156,7 @@ impl Keys {
         Ok(())
     }
 
-    fn measure(&mut self, source: &mut Peer, is_slotproof: bool, names: Vec<Vec<u8>>) -> io::Result<()> {
+    fn measure(&mut self, source: &mut Peer, is_slotproof: bool, names: Vec<Vec<u8>>) -> Result<()> {
         let sizes =
             if is_slotproof { source.sizes_by_length(&names)? } else { source.sizes_by_usage(&names)? };
         names.into_iter().zip(sizes).for_each(|(name, size)| self.add(name, size));

@@ -1,7 +1,6 @@
 //! Checks moves of slots: all of them for a plan, and the next ones directly before they begin.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::time::Duration;
 
 use slotproof_model::NodeId;
@@ -11,6 +10,7 @@ use super::context::{Check, Transfer};
 use super::keys::{ALL, Budget, Effort, FIRST, Keys, THOROUGH};
 use super::nodes::{Node, Nodes};
 use super::room::Filling;
+use crate::admin::Result;
 use crate::admin::client::short;
 use crate::admin::manager::{Move, Survey, counted, followers, jobs, ranges_text, set_of};
 use crate::admin::observe::{Checked, LargeKeys};
@@ -39,11 +39,7 @@ pub(crate) struct NextMove<'a> {
 ///
 /// # Errors
 /// When a node does not answer.
-pub(crate) fn of_moves(
-    survey: &mut Survey,
-    moves: &[Move],
-    effort: Effort,
-) -> io::Result<(Readiness, Checked)> {
+pub(crate) fn of_moves(survey: &mut Survey, moves: &[Move], effort: Effort) -> Result<(Readiness, Checked)> {
     let mut slots: BTreeMap<(NodeId, NodeId), Vec<u16>> = BTreeMap::new();
     moves.iter().for_each(|it| slots.entry((it.to, it.from)).or_default().push(it.slot));
     let pairs: BTreeSet<[NodeId; 2]> = slots.keys().map(|&(to, from)| [from, to]).collect();
@@ -113,10 +109,7 @@ pub(crate) fn of_moves(
 ///
 /// # Errors
 /// When a node stops answering during the check.
-pub(crate) fn of_next_move(
-    survey: &mut Survey,
-    next: NextMove<'_>,
-) -> io::Result<(Readiness, Filling, usize)> {
+pub(crate) fn of_next_move(survey: &mut Survey, next: NextMove<'_>) -> Result<(Readiness, Filling, usize)> {
     let NextMove { pair, slots, is_first, .. } = next;
     let mut cleared = 0;
     let nodes = Nodes::of_shards(survey, pair);
@@ -148,7 +141,7 @@ impl Check<'_> {
         [source, target]: [&'a Node; 2],
         slots: &[u16],
         budget: &mut Budget,
-    ) -> io::Result<Transfer<'a>> {
+    ) -> Result<Transfer<'a>> {
         let peer = self.survey.peer(&source.id)?;
         let node_timeout = peer.directive("cluster-node-timeout")?.and_then(|ms| ms.parse().ok());
         let keys = Keys::examine(peer, source.is_slotproof(), slots, budget)?;
@@ -167,7 +160,7 @@ impl Check<'_> {
     }
 
     /// Checks the keys of a job, or of the next slots key by key. Returns the number of these slots.
-    fn next_keys(&mut self, source: &Node, target: &Node, next: NextMove<'_>) -> io::Result<usize> {
+    fn next_keys(&mut self, source: &Node, target: &Node, next: NextMove<'_>) -> Result<usize> {
         let (pair, has_room) = ([source, target], self.takes_all([source], target));
         if next.is_atomic {
             if !has_room {
@@ -216,7 +209,7 @@ impl Check<'_> {
 
     /// Checks that both masters accept writes, and that the target's shard can serve the clients of the source.
     /// A source that is full can still give keys away.
-    fn takes_clients(&mut self, source: &Node, target: &Node) -> io::Result<()> {
+    fn takes_clients(&mut self, source: &Node, target: &Node) -> Result<()> {
         self.owner_stays = true;
         self.saves(source)?;
         self.has_enough_replicas(source, None)?;
@@ -236,7 +229,7 @@ impl Check<'_> {
 
     /// Checks that no target has keys of a slot before the slot moves there. The worlds of a move begin without
     /// such keys.
-    fn targets_are_empty(&mut self, moves: &[Move]) -> io::Result<()> {
+    fn targets_are_empty(&mut self, moves: &[Move]) -> Result<()> {
         let mut slots: BTreeMap<NodeId, Vec<u16>> = BTreeMap::new();
         moves.iter().for_each(|it| slots.entry(it.to).or_default().push(it.slot));
 

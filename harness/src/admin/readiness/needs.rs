@@ -2,7 +2,6 @@
 //! renamed, absent from that release, or denied to the user.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 
 use slotproof_model::NodeId;
 use slotproof_model::recipe::Atomic;
@@ -10,6 +9,7 @@ use slotproof_model::recipe::membership::Step;
 
 use super::answer::refuse_because;
 use super::nodes::Nodes;
+use crate::admin::Result;
 use crate::admin::manager::replacement::{Replacement, Stage};
 use crate::admin::manager::{Move, Survey};
 use crate::admin::observe::probes;
@@ -131,7 +131,7 @@ impl Needs {
     ///
     /// # Errors
     /// When a node lacks a command.
-    pub(crate) fn require(self, survey: &mut Survey) -> io::Result<()> {
+    pub(crate) fn require(self, survey: &mut Survey) -> Result<()> {
         let (user, mut obstacles) = (survey.access.user.clone().unwrap_or("default".into()), Vec::new());
         let lacks = |at: &str, name: &str| {
             format!("{at} lacks or has renamed {}", name.to_uppercase().replace('|', " "))

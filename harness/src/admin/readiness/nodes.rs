@@ -1,12 +1,12 @@
 //! What nodes report about themselves at the time of a check.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 
 use slotproof_model::{Flags, NodeId};
 
 use crate::admin::manager::{Member, Survey, jobs};
 use crate::admin::observe::Reading;
+use crate::admin::{Result, failed};
 
 /// A node that has just answered.
 pub(super) struct Node {
@@ -84,8 +84,8 @@ impl Nodes {
     }
 
     /// Returns a node without which the check cannot go on.
-    pub(super) fn needed(&self, survey: &Survey, id: &NodeId) -> io::Result<&Node> {
-        self.get(id).ok_or_else(|| io::Error::other(format!("{} does not answer", jobs::called(survey, id))))
+    pub(super) fn needed(&self, survey: &Survey, id: &NodeId) -> Result<&Node> {
+        self.get(id).ok_or_else(|| failed(format!("{} does not answer", jobs::called(survey, id))))
     }
 
     pub(super) fn replicas_of(&self, master: NodeId) -> impl Iterator<Item = &Node> {

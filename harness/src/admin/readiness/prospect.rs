@@ -1,14 +1,13 @@
 //! Audits the state that a change of members is about to make. A state that costs keys or shuts
 //! clients out is an obstacle, and each other new risk is a warning.
 
-use std::io;
-
 use slotproof_model::NodeId;
 use slotproof_model::recipe::membership::{Manner, Step};
 
 use super::answer::{Lack, Readiness, Weight, refuse_because};
 use super::context::Check;
 use super::nodes::{Node, Nodes};
+use crate::admin::Result;
 use crate::admin::client::Peer;
 use crate::admin::manager::{Console, Survey};
 use crate::admin::observe::login_obstacle;
@@ -17,7 +16,7 @@ use crate::admin::observe::login_obstacle;
 ///
 /// # Errors
 /// When a node stops answering.
-pub(crate) fn after_steps(survey: &mut Survey, steps: &[Step]) -> io::Result<Readiness> {
+pub(crate) fn after_steps(survey: &mut Survey, steps: &[Step]) -> Result<Readiness> {
     let steps = Vec::from_iter(steps.iter().filter(|step| step.may_destroy()));
     let shards = survey.shards_of(&Vec::from_iter(steps.iter().flat_map(|step| step.nodes())));
     let nodes = Nodes::read(survey, &shards.into_keys().collect());
@@ -43,7 +42,7 @@ pub(crate) fn after_steps(survey: &mut Survey, steps: &[Step]) -> io::Result<Rea
 
 impl Readiness {
     /// Fails if there is an obstacle. Otherwise it returns the warnings.
-    pub(crate) fn into_warnings(self) -> io::Result<Vec<String>> {
+    pub(crate) fn into_warnings(self) -> Result<Vec<String>> {
         let (obstacles, others): (Vec<_>, Vec<_>) =
             self.reasons.into_iter().partition(|it| it.stops_change());
         let [obstacles, mut others] =
@@ -55,7 +54,7 @@ impl Readiness {
     }
 
     /// Like [`Self::into_warnings`], and prints them. Returns a sentence for each check that could not be made.
-    pub(crate) fn enforce(self, console: &mut dyn Console) -> io::Result<Vec<String>> {
+    pub(crate) fn enforce(self, console: &mut dyn Console) -> Result<Vec<String>> {
         let unanswered = self.reasons.iter().filter(|it| it.lacks_answer());
         let unchecked = unanswered.map(|it| format!("{}.", it.text)).collect();
         self.into_warnings()?.iter().for_each(|text| console.warn(format_args!("{text}.")));
@@ -64,7 +63,7 @@ impl Readiness {
 }
 
 impl Check<'_> {
-    fn gains_replica(&mut self, master: &Node, replica: &Node) -> io::Result<()> {
+    fn gains_replica(&mut self, master: &Node, replica: &Node) -> Result<()> {
         if let Some(why) = self.login_obstacle(replica, master)? {
             // A node that only needs another master must not keep its old one from leaving.
             let weight = if replica.is_master() { Weight::Obstacle } else { Weight::Warning };
@@ -78,7 +77,7 @@ impl Check<'_> {
         self.only_warn(|it| it.serves_clients(master, replica, Weight::Warning))
     }
 
-    fn loses_replica(&mut self, master: &Node, leaver: &Node) -> io::Result<()> {
+    fn loses_replica(&mut self, master: &Node, leaver: &Node) -> Result<()> {
         if self.survey.member(&master.id).is_none_or(|it| it.slots.is_empty()) {
             return Ok(());
         }
@@ -111,7 +110,7 @@ impl Check<'_> {
         }
     }
 
-    fn swaps_roles(&mut self, master: &Node, replica: &Node) -> io::Result<()> {
+    fn swaps_roles(&mut self, master: &Node, replica: &Node) -> Result<()> {
         self.saves(replica)?;
         // A monitor keeps asking the former master.
         self.owner_stays = true;
@@ -136,13 +135,13 @@ impl Check<'_> {
         self.has_enough_replicas(replica, Some(followers))
     }
 
-    fn login_obstacle(&mut self, replica: &Node, master: &Node) -> io::Result<Option<String>> {
+    fn login_obstacle(&mut self, replica: &Node, master: &Node) -> Result<Option<String>> {
         let mut master = Peer::at(&master.address, &self.survey.access)?;
         login_obstacle(self.survey.peer(&replica.id)?, &mut master)
     }
 
     /// Turns the obstacles that a check finds into warnings.
-    fn only_warn(&mut self, check: impl FnOnce(&mut Self) -> io::Result<()>) -> io::Result<()> {
+    fn only_warn(&mut self, check: impl FnOnce(&mut Self) -> Result<()>) -> Result<()> {
         let known = self.answer.reasons.len();
         check(self)?;
         let new = self.answer.reasons[known..].iter_mut();

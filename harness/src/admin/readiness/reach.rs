@@ -1,11 +1,11 @@
 //! Checks that a source can send keys to its target. The operator may reach both masters although
 //! they do not reach each other, and a MIGRATE that gets no answer blocks the source.
 
-use std::io;
 use std::time::Duration;
 
 use super::answer::Lack;
 use super::context::{Check, Transfer};
+use crate::admin::Result;
 use crate::admin::observe::route::Reached;
 
 /// The bounds of the timeout of one attempt. Between them it is a tenth of the node timeout.
@@ -17,7 +17,7 @@ const CAUTIOUS: Duration = Duration::from_millis(250);
 const ATTEMPTS: usize = 3;
 
 impl Check<'_> {
-    pub(super) fn source_reaches_target(&mut self, transfer: &Transfer<'_>) -> io::Result<()> {
+    pub(super) fn source_reaches_target(&mut self, transfer: &Transfer<'_>) -> Result<()> {
         let Transfer { source, target, keys, node_timeout } = transfer;
         let (from, to) = (&source.address, &target.address);
         let with_tls = self.survey.peer(&source.id)?.migrates_with_tls()?;

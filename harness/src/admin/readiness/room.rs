@@ -3,14 +3,13 @@
 //! **A sample never lets a slot open.** Either the whole memory of the source fits, or each key of
 //! the slot is measured first.
 
-use std::io;
-
 use slotproof_model::NodeId;
 
 use super::answer::{Lack, Reason, Weight};
 use super::context::{Check, Transfer, bytes};
 use super::keys::{AGAIN, ALL, BRIEF, Budget, Effort, Keys};
 use super::nodes::Node;
+use crate::admin::Result;
 use crate::admin::client::{Peer, short};
 use crate::admin::manager::{Move, Survey, counted};
 use crate::admin::observe::{Memory, Reading};
@@ -36,7 +35,7 @@ const ENCODINGS: [&str; 8] = [
 impl Check<'_> {
     /// Checks that the estimate holds at a target of Valkey or Redis that can evict. A job has no batches between
     /// which the tool could stop.
-    pub(super) fn keys_keep_their_size(&mut self, incoming: &[Transfer<'_>]) -> io::Result<()> {
+    pub(super) fn keys_keep_their_size(&mut self, incoming: &[Transfer<'_>]) -> Result<()> {
         let sizes = incoming.iter().map(|it| size(&it.keys, &it.source.reading).unwrap_or(u64::MAX));
         let most = sizes.fold(0, u64::saturating_add).saturating_mul(MAX_GROWTH);
         for Transfer { source, target, .. } in incoming.iter().filter(|it| it.keys.count > 0) {
@@ -170,7 +169,7 @@ impl<'a> Receiver<'a> {
     ///
     /// # Errors
     /// When the master does not answer.
-    pub(crate) fn read(master: &mut Peer, slots: &'a [u16]) -> io::Result<Option<Self>> {
+    pub(crate) fn read(master: &mut Peer, slots: &'a [u16]) -> Result<Option<Self>> {
         let reading = Reading::of_info(master)?;
         let arrived =
             (reading.evicts() == Some(true)).then(|| measured(master, &reading, slots, BRIEF)).transpose()?;
@@ -181,7 +180,7 @@ impl<'a> Receiver<'a> {
     ///
     /// # Errors
     /// When the holder does not answer.
-    pub(crate) fn evicts_for(&self, holder: &mut Peer) -> io::Result<bool> {
+    pub(crate) fn evicts_for(&self, holder: &mut Peer) -> Result<bool> {
         let held = Reading::of_info(holder)?.number("used_memory");
         let effort = if held.is_some_and(|all| has_free(&self.reading, all)) { BRIEF } else { ALL };
         let needed = still_needed(holder, self.slots, &self.arrived, effort)?;
@@ -190,14 +189,14 @@ impl<'a> Receiver<'a> {
 }
 
 /// Returns the bytes that the keys of a holder will take beside those that have `arrived`.
-fn still_needed(holder: &mut Peer, slots: &[u16], arrived: &Keys, effort: Effort) -> io::Result<u64> {
+fn still_needed(holder: &mut Peer, slots: &[u16], arrived: &Keys, effort: Effort) -> Result<u64> {
     let own = Reading::of_info(holder)?;
     let keys = measured(holder, &own, slots, effort)?;
     let at_target = arrived.average().unwrap_or(0).saturating_mul(keys.count as u64);
     Ok(if keys.count == 0 { 0 } else { size(&keys, &own).unwrap_or(u64::MAX).max(at_target) })
 }
 
-fn measured(node: &mut Peer, reading: &Reading, slots: &[u16], effort: Effort) -> io::Result<Keys> {
+fn measured(node: &mut Peer, reading: &Reading, slots: &[u16], effort: Effort) -> Result<Keys> {
     Keys::examine(node, reading.is_slotproof(), slots, &mut Budget::new(1, effort))
 }
 

@@ -1,18 +1,17 @@
 //! Checks a shard at rest: its master accepts writes, and each replica could serve in its place.
 
-use std::io;
-
 use super::answer::{Readiness, Weight};
 use super::context::Check;
 use super::nodes::Nodes;
 use super::room::has_free;
+use crate::admin::Result;
 use crate::admin::manager::Survey;
 
 /// Checks the members of a survey that has only the nodes of one shard.
 ///
 /// # Errors
 /// When one of them does not answer.
-pub(crate) fn of_shard(survey: &mut Survey) -> io::Result<Readiness> {
+pub(crate) fn of_shard(survey: &mut Survey) -> Result<Readiness> {
     let ids = survey.members.iter().map(|member| member.id).collect();
     let nodes = Nodes::read(survey, &ids);
     let mut check = Check::new(survey, &nodes);

@@ -2,7 +2,6 @@
 //! and lets the clients of the old node in.
 
 use std::collections::BTreeSet;
-use std::io;
 use std::time::{Duration, Instant};
 
 use slotproof_model::NodeId;
@@ -13,6 +12,7 @@ use super::context::{Check, Transfer};
 use super::formats::CORE_TYPES;
 use super::keys::{Budget, Keys, THOROUGH};
 use super::nodes::{Node, Nodes};
+use crate::admin::Result;
 use crate::admin::client::{Peer, short};
 use crate::admin::manager::Survey;
 use crate::admin::manager::replacement::{Replacement, Stage};
@@ -26,7 +26,7 @@ const SEARCH_LIMIT: Duration = Duration::from_secs(10);
 ///
 /// # Errors
 /// When a node does not answer.
-pub(crate) fn of_replacement(replacement: &mut Replacement) -> io::Result<Readiness> {
+pub(crate) fn of_replacement(replacement: &mut Replacement) -> Result<Readiness> {
     let Replacement { ref mut survey, old, new, source, stage } = *replacement;
     if stage == Stage::Remove {
         return Ok(Readiness::default());
@@ -64,7 +64,7 @@ pub(crate) fn of_replacement(replacement: &mut Replacement) -> io::Result<Readin
 ///
 /// # Errors
 /// When a node does not answer.
-pub(crate) fn of_successor(survey: &mut Survey, [old, new, source]: [NodeId; 3]) -> io::Result<Readiness> {
+pub(crate) fn of_successor(survey: &mut Survey, [old, new, source]: [NodeId; 3]) -> Result<Readiness> {
     let nodes = Nodes::of_shards(survey, [old, new, source]);
     let (old, new, source) =
         (nodes.needed(survey, &old)?, nodes.needed(survey, &new)?, nodes.needed(survey, &source)?);
@@ -79,7 +79,7 @@ pub(crate) fn of_successor(survey: &mut Survey, [old, new, source]: [NodeId; 3])
 
 impl Check<'_> {
     /// Checks what does not depend on the data.
-    fn takes_place(&mut self, old: &Node, new: &Node) -> io::Result<()> {
+    fn takes_place(&mut self, old: &Node, new: &Node) -> Result<()> {
         self.saves(new)?;
         if self.survey.member(&old.id).is_some_and(|old| !old.slots.is_empty()) {
             let others = self.nodes.replicas_of(old.id).filter(|replica| replica.id != new.id);
@@ -88,7 +88,7 @@ impl Check<'_> {
         self.serves_clients(old, new, Weight::Obstacle)
     }
 
-    fn holds_data(&mut self, source: &Node, new: &Node) -> io::Result<()> {
+    fn holds_data(&mut self, source: &Node, new: &Node) -> Result<()> {
         self.applies_writes(new);
         let slots: Vec<u16> =
             self.survey.member(&source.id).iter().flat_map(|it| it.slots.iter()).map(u16::from).collect();
@@ -108,7 +108,7 @@ impl Check<'_> {
         Ok(())
     }
 
-    fn has_databases(&mut self, source: &Node, new: &Node) -> io::Result<()> {
+    fn has_databases(&mut self, source: &Node, new: &Node) -> Result<()> {
         let used = self.survey.peer(&source.id)?.used_databases()?;
         let Some(last) = used.last().filter(|last| **last > 0) else { return Ok(()) };
         let count = self.survey.peer(&new.id)?.directive("cluster-databases")?;
@@ -127,7 +127,7 @@ impl Check<'_> {
     }
 
     /// A module without keys is no obstacle, unless clients have used its commands.
-    fn has_modules(&mut self, old: &Node, new: &Node) -> io::Result<()> {
+    fn has_modules(&mut self, old: &Node, new: &Node) -> Result<()> {
         if old.is_slotproof() {
             return Ok(());
         }
@@ -160,7 +160,7 @@ impl Check<'_> {
     }
 
     /// The other replicas of the old master need dumps of the new one, at the latest after a restart.
-    fn replicas_read_dumps(&mut self, old: &Node, new: &Node) -> io::Result<()> {
+    fn replicas_read_dumps(&mut self, old: &Node, new: &Node) -> Result<()> {
         let differs = |n: &&Node| n.id != new.id && !n.is_same_program(new);
         for replica in self.nodes.replicas_of(old.id).filter(differs) {
             let version = self.written_version(new)?;
@@ -181,7 +181,7 @@ impl Check<'_> {
 
 /// Searches all keys for one whose type is no core type, because one such key spoils a whole dump. If the
 /// node refuses the search or the time is over, the sample of the keys stands in for it.
-fn key_of_unknown_type(node: &mut Peer) -> io::Result<Option<Vec<u8>>> {
+fn key_of_unknown_type(node: &mut Peer) -> Result<Option<Vec<u8>>> {
     let (until, mut cursor) = (Instant::now() + SEARCH_LIMIT, None);
     while Instant::now() < until {
         let keys = match node.scan(&mut cursor) {

@@ -1,11 +1,11 @@
 //! Finds the reasons for which a node refuses or holds the writes of clients.
 
-use std::io;
 use std::time::Duration;
 
 use super::answer::Lack;
 use super::context::{Check, bytes};
 use super::nodes::Node;
+use crate::admin::Result;
 use crate::admin::client::info::{directive, refusal};
 use crate::admin::client::{Access, Peer};
 use crate::admin::manager::counted;
@@ -54,7 +54,7 @@ impl Check<'_> {
     }
 
     /// Checks that the disk of a node lets it write.
-    pub(super) fn saves(&mut self, node: &Node) -> io::Result<()> {
+    pub(super) fn saves(&mut self, node: &Node) -> Result<()> {
         let (id, name) = (node.id, node.name());
         if let Some(field) = FIELDS.iter().find(|field| node.reading.field(field).is_none()) {
             self.answer.doubt(
@@ -102,7 +102,7 @@ impl Check<'_> {
 
     /// Checks that a master has the replicas that it needs for writes. `later` is their number for a node that
     /// is not the master yet.
-    pub(super) fn has_enough_replicas(&mut self, node: &Node, later: Option<usize>) -> io::Result<()> {
+    pub(super) fn has_enough_replicas(&mut self, node: &Node, later: Option<usize>) -> Result<()> {
         // A node shows this field only if it needs replicas.
         let Some(good) = node.reading.number("min_slaves_good_slaves") else { return Ok(()) };
         let (good, address) = (later.unwrap_or(good as usize), &node.address);
@@ -137,7 +137,7 @@ impl Check<'_> {
     }
 
     /// Checks that a master holds no writes. Only Valkey shows a pause in INFO.
-    pub(super) fn holds_no_write(&mut self, node: &Node) -> io::Result<()> {
+    pub(super) fn holds_no_write(&mut self, node: &Node) -> Result<()> {
         if node.reading.is_paused().is_some() {
             return Ok(());
         }
@@ -153,7 +153,7 @@ impl Check<'_> {
         Ok(())
     }
 
-    fn try_write(&mut self, node: &Node) -> io::Result<Tried> {
+    fn try_write(&mut self, node: &Node) -> Result<Tried> {
         let access = Access { patience: HELD, ..self.survey.access.clone() };
         let known = self.survey.peer(&node.id)?;
         Ok(match Peer::open(&known.host, known.port, &access)?.call(&EMPTY_WRITE) {

@@ -2,15 +2,12 @@
 //!
 //! The nodes of such a move may be unable to reach each other. Then this program carries the keys.
 
-use std::io;
 use std::ops::ControlFlow;
 
 use slotproof_model::recipe::{Settlement, Stage, Step};
 
-use super::confirm::is_unconfirmed;
 use super::follow::unknown;
 use super::gather::settle;
-use super::guard::NO_JOURNAL;
 use super::keys::MAX_SAME;
 use super::waits::{or_stopped, tell};
 use super::{Gathered, Keep, MoveStep, Observer, Operator};
@@ -18,6 +15,7 @@ use crate::admin::client::short;
 use crate::admin::manager::Move;
 use crate::admin::observe::Reading;
 use crate::admin::resp::Value;
+use crate::admin::{Error, Result};
 
 /// The timeout of a MIGRATE that is expected to fail, in milliseconds. Its sender answers no client
 /// and sends no heartbeat meanwhile.
@@ -42,7 +40,7 @@ impl Operator {
     ///
     /// # Errors
     /// When the source does not answer.
-    pub(crate) fn lasting_obstacle(&mut self, it: &Move) -> io::Result<Option<String>> {
+    pub(crate) fn lasting_obstacle(&mut self, it: &Move) -> Result<Option<String>> {
         let trial = match self.recipe(it)?.steps_of(&[Stage::Keys])[..] {
             _ if self.guard.holds_batch() => Trial::Undecided,
             [_, Step::MoveKeysWithJournal { .. }] => self.with_journal(it, |operator| operator.trial(it))?,
@@ -56,7 +54,7 @@ impl Operator {
     }
 
     /// Sends one MIGRATE, in the first database that has keys of the slot.
-    fn trial(&mut self, it: &Move) -> io::Result<Trial> {
+    fn trial(&mut self, it: &Move) -> Result<Trial> {
         let mut trial = Trial::Moved(0);
         let ended = self.in_each_database(it, |operator| {
             trial = operator.trial_in_database(it)?;
@@ -70,7 +68,7 @@ impl Operator {
         ended.map(|_| trial)
     }
 
-    fn trial_in_database(&mut self, it: &Move) -> io::Result<Trial> {
+    fn trial_in_database(&mut self, it: &Move) -> Result<Trial> {
         // A restart must not pass for an obstacle, after which the keys would move in another way.
         self.refuse_restarted(&[it.from, it.to])?;
         let batch = self.batch();
@@ -89,8 +87,8 @@ impl Operator {
                 Trial::Refused(short(&e))
             }
             Ok(Err(_)) => Trial::Undecided,
-            Err(e) if is_unconfirmed(&e) => Trial::Undecided,
-            Err(e) if e.kind() == NO_JOURNAL => return Err(e),
+            Err(Error::Unconfirmed(_)) => Trial::Undecided,
+            Err(e @ Error::NoJournal(_)) => return Err(e),
             // Both nodes answer, so no address of the receiver was found.
             Err(e) if self.master(&it.from)?.is_connected() && self.master(&it.to)?.is_connected() => {
                 Trial::Unreachable(e.to_string())
@@ -109,7 +107,7 @@ impl Operator {
         keep: Keep,
         done: &mut Gathered,
         observer: Observer<'_>,
-    ) -> io::Result<ControlFlow<()>> {
+    ) -> Result<ControlFlow<()>> {
         match self.trial(it)? {
             Trial::Unreachable(_) => {
                 return or_stopped(self.in_each_database(it, |operator| {
@@ -133,7 +131,7 @@ impl Operator {
         keep: Keep,
         done: &mut Gathered,
         observer: Observer<'_>,
-    ) -> io::Result<()> {
+    ) -> Result<()> {
         let mut in_vain = 0;
         loop {
             let most = self.batch() + done.left.len();
@@ -164,7 +162,7 @@ impl Operator {
         keep: Keep,
         done: &mut Gathered,
         observer: Observer<'_>,
-    ) -> io::Result<bool> {
+    ) -> Result<bool> {
         let holder = self.master(&it.from)?;
         holder.command(&["UNWATCH"])?;
         let words = |verb: &'static str| [verb.as_bytes(), key];

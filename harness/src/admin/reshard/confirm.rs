@@ -4,8 +4,6 @@
 //! answers NOREPLICAS to SETSLOT. The step may have had an effect or not, so it is repeated. The
 //! operator gives up when the cluster has had time to mark a dead replica as failed.
 
-use std::fmt;
-use std::io;
 use std::time::{Duration, Instant};
 
 use slotproof_model::{Flags, NodeId};
@@ -16,28 +14,12 @@ use crate::admin::client::{Peer, short};
 use crate::admin::manager::Move;
 use crate::admin::observe::Reading;
 use crate::admin::observe::route::TARGET_REPLIED;
+use crate::admin::{Error, Result};
 
 /// The time for which a step is repeated, in addition to three node timeouts.
 const RETRY_MARGIN: Duration = Duration::from_secs(2);
 /// The pause between two attempts. The source serves no client during a MIGRATE.
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(200);
-
-/// The error of a step that no replica has confirmed in time.
-#[derive(Debug)]
-struct Unconfirmed(String);
-
-impl fmt::Display for Unconfirmed {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for Unconfirmed {}
-
-/// Whether this is the error of [`Retries::allow`].
-pub(super) fn is_unconfirmed(error: &io::Error) -> bool {
-    error.get_ref().is_some_and(|inner| inner.is::<Unconfirmed>())
-}
 
 /// Whether an error reply says that a replica has not confirmed a step.
 pub(super) fn lacks_replica(reply: &str) -> bool {
@@ -54,26 +36,26 @@ impl Retries {
     ///
     /// # Errors
     /// When the time is over. The error quotes the last `reply`.
-    pub(super) fn allow(&mut self, master: &mut Peer, step: &str, reply: &str) -> io::Result<()> {
+    pub(super) fn allow(&mut self, master: &mut Peer, step: &str, reply: &str) -> Result<()> {
         let (begun, limit) = *self.0.get_or_insert_with(|| {
             (Instant::now(), master.node_timeout_or_usual().saturating_mul(3).saturating_add(RETRY_MARGIN))
         });
         if begun.elapsed() < limit {
             return Ok(());
         }
-        Err(io::Error::other(Unconfirmed(format!(
+        Err(Error::Unconfirmed(format!(
             "the replicas of {} have not confirmed {step} within {} s ({}). The step may have had an effect. \
              First let the replicas catch up, or remove one that cannot with slotproof cluster del-node",
             master.address(),
             limit.as_secs(),
             short(reply)
-        ))))
+        )))
     }
 }
 
 impl Peer {
     /// Whether this master knows a replica of its own that is not marked as failed.
-    fn has_live_replica(&mut self, id: &NodeId) -> io::Result<bool> {
+    fn has_live_replica(&mut self, id: &NodeId) -> Result<bool> {
         let nodes = self.view()?.saved.nodes;
         Ok(nodes.iter().any(|n| n.master == Some(*id) && !n.flags.any(Flags::FAIL)))
     }
@@ -86,12 +68,7 @@ impl Operator {
     ///
     /// # Errors
     /// When no replica confirms it, although the master has one that is not marked as failed.
-    pub(super) fn wait_for_replica(
-        &mut self,
-        id: &NodeId,
-        it: &Move,
-        observer: Observer<'_>,
-    ) -> io::Result<()> {
+    pub(super) fn wait_for_replica(&mut self, id: &NodeId, it: &Move, observer: Observer<'_>) -> Result<()> {
         let mut retries = Retries::default();
         loop {
             let has_failed_before = self.with_failed_replicas.contains(id);
@@ -128,7 +105,7 @@ impl Operator {
     ///
     /// # Errors
     /// As [`Self::wait_for_replica`].
-    pub(super) fn wait_until_replicated(&mut self, it: &Move, observer: Observer<'_>) -> io::Result<()> {
+    pub(super) fn wait_until_replicated(&mut self, it: &Move, observer: Observer<'_>) -> Result<()> {
         if !self.replicated.contains(&it.to) {
             self.wait_for_offset(&it.to, "the copies of keys", it, observer)?;
             self.replicated.insert(it.to);
@@ -137,13 +114,7 @@ impl Operator {
     }
 
     /// Waits until a replica has reached the present offset of its master.
-    fn wait_for_offset(
-        &mut self,
-        id: &NodeId,
-        what: &str,
-        it: &Move,
-        observer: Observer<'_>,
-    ) -> io::Result<()> {
+    fn wait_for_offset(&mut self, id: &NodeId, what: &str, it: &Move, observer: Observer<'_>) -> Result<()> {
         let master = self.master(id)?;
         let mut retries = Retries::default();
         let mut needed = None;

@@ -1,13 +1,13 @@
 //! Moves the keys of each database. A cluster of Valkey 9 can have several, and Valkey deletes the keys
 //! that are left when their slot gets its new owner.
 
-use std::io;
 use std::ops::ControlFlow;
 
 use slotproof_model::NodeId;
 use slotproof_model::rules::Product;
 
 use super::Operator;
+use crate::admin::Result;
 use crate::admin::client::Peer;
 use crate::admin::manager::Move;
 use crate::admin::observe::Reading;
@@ -18,8 +18,8 @@ impl Operator {
     pub(super) fn in_each_database(
         &mut self,
         it: &Move,
-        mut work: impl FnMut(&mut Self) -> io::Result<ControlFlow<()>>,
-    ) -> io::Result<ControlFlow<()>> {
+        mut work: impl FnMut(&mut Self) -> Result<ControlFlow<()>>,
+    ) -> Result<ControlFlow<()>> {
         if work(self)?.is_break() {
             return Ok(ControlFlow::Break(()));
         }
@@ -37,7 +37,7 @@ impl Operator {
     }
 
     /// Returns the databases other than 0 in which a source has keys.
-    pub(super) fn further_databases(&mut self, source: &NodeId) -> io::Result<Vec<u32>> {
+    pub(super) fn further_databases(&mut self, source: &NodeId) -> Result<Vec<u32>> {
         let can_have = match self.has_databases.get(source) {
             Some(known) => *known,
             None => can_have_databases(self.master(source)?)?,
@@ -49,14 +49,14 @@ impl Operator {
     }
 
     /// Fails before a slot opens if the target lacks a database that the source uses.
-    pub(super) fn require_databases(&mut self, it: &Move) -> io::Result<()> {
+    pub(super) fn require_databases(&mut self, it: &Move) -> Result<()> {
         let Some(&last) = self.further_databases(&it.from)?.last() else { return Ok(()) };
         let source = self.master(&it.from)?.address();
         self.master(&it.to)?.require_database(last, &source)
     }
 
     /// Fails if a key is left, because it has changed its database during the pass over them.
-    pub(super) fn require_empty_source(&mut self, source: &NodeId, group: &[Move]) -> io::Result<()> {
+    pub(super) fn require_empty_source(&mut self, source: &NodeId, group: &[Move]) -> Result<()> {
         if self.has_databases.get(source) == Some(&false) {
             return Ok(());
         }
@@ -70,7 +70,7 @@ impl Operator {
 }
 
 /// Only Valkey 9 has further databases in a cluster, and their number is fixed at its start.
-fn can_have_databases(master: &mut Peer) -> io::Result<bool> {
+fn can_have_databases(master: &mut Peer) -> Result<bool> {
     let version = Reading::take_sections(master, &["server"])?.version();
     let is_valkey_9 = matches!(version, Some((Product::Valkey, [major, ..])) if major >= 9);
     Ok(is_valkey_9 && master.directive("cluster-databases")?.as_deref() != Some("1"))

@@ -1,7 +1,5 @@
 //! Executes the steps of a recipe on real nodes, for one slot or for a group of slots.
 
-use std::io;
-
 use slotproof_model::recipe::{Reaction, Refusal, SlotMove, Stage, Step, Wait};
 use slotproof_model::{NodeId, SLOTS, Slot, SlotSet};
 
@@ -10,9 +8,9 @@ use super::confirm::{RETRY_PAUSE, Retries, lacks_replica};
 use super::setslot::{outcome, words};
 use super::waits::{pause, stopped_if, tell_all};
 use super::{MoveStep, Observer, Operator};
-use crate::admin::client::error_reply;
 use crate::admin::manager::Move;
 use crate::admin::resp::Value;
+use crate::admin::{Error, Result, failed};
 
 impl Operator {
     /// Follows the recipe of a move for slots with one source and one target. Returns the slots that are
@@ -25,7 +23,7 @@ impl Operator {
         group: Vec<Move>,
         keys: &mut usize,
         observer: Observer<'_>,
-    ) -> io::Result<Vec<Move>> {
+    ) -> Result<Vec<Move>> {
         let ended = self.follow_stages(group, keys, observer);
         if ended.is_err() || !self.keep_only_next_slot() {
             self.forget_ahead();
@@ -38,7 +36,7 @@ impl Operator {
         mut group: Vec<Move>,
         keys: &mut usize,
         observer: Observer<'_>,
-    ) -> io::Result<Vec<Move>> {
+    ) -> Result<Vec<Move>> {
         let Some(first) = group.first().cloned() else { return Ok(group) };
         self.pace.turn_to(&first);
         let prepared = self.guard.prepared.take().filter(|(it, _)| *it == first);
@@ -156,12 +154,7 @@ impl Operator {
     }
 
     /// Acts on a tolerated refusal. Returns the next stage, if some are skipped.
-    fn react(
-        &mut self,
-        group: &[Move],
-        reaction: Reaction,
-        observer: Observer<'_>,
-    ) -> io::Result<Option<Stage>> {
+    fn react(&mut self, group: &[Move], reaction: Reaction, observer: Observer<'_>) -> Result<Option<Stage>> {
         let Some(it @ Move { from, to, .. }) = group.first() else { return Ok(None) };
         match reaction {
             Reaction::SkipIfSourceFollows(stage) if self.follows_target(it) => {
@@ -170,7 +163,7 @@ impl Operator {
             }
             Reaction::CancelUnlessInherited(step) if !self.inherits(it) => {
                 self.step(group, &step, observer)?;
-                return Err(io::Error::other(format!("neither {from} nor {to} owns it")));
+                return Err(failed(format!("neither {from} nor {to} owns it")));
             }
             Reaction::CloseAtSuccessor => self.close_at_successor(group, observer)?,
             Reaction::GoOn | Reaction::SkipIfSourceFollows(_) | Reaction::CancelUnlessInherited(_) => {}
@@ -180,7 +173,7 @@ impl Operator {
     }
 
     /// Closes moved slots at the replica that has replaced the source, if there is one.
-    fn close_at_successor(&mut self, group: &[Move], observer: Observer<'_>) -> io::Result<()> {
+    fn close_at_successor(&mut self, group: &[Move], observer: Observer<'_>) -> Result<()> {
         let Some(first) = group.first() else { return Ok(()) };
         if let Some(now) = self.next_source(first, observer)? {
             let group: Vec<Move> = group.iter().map(|it| Move { slot: it.slot, ..now }).collect();
@@ -195,7 +188,7 @@ impl Operator {
         group: &[Move],
         step: &Step,
         observer: Observer<'_>,
-    ) -> io::Result<Option<Refusal>> {
+    ) -> Result<Option<Refusal>> {
         let Some(it) = group.first() else { return Ok(None) };
         match *step {
             // A refusal that is about one slot says nothing about the others.
@@ -222,7 +215,7 @@ impl Operator {
     }
 
     /// Waits for a condition of a recipe. The observer hears of it as a wait of `it`.
-    pub(super) fn wait(&mut self, it: &Move, wait: Wait, observer: Observer<'_>) -> io::Result<()> {
+    pub(super) fn wait(&mut self, it: &Move, wait: Wait, observer: Observer<'_>) -> Result<()> {
         match wait {
             Wait::Epochs { from, to } => self.wait_epochs(&Move { slot: it.slot, from, to }, observer),
             Wait::Replica(master) => self.wait_for_replica(&master, it, observer),
@@ -237,8 +230,8 @@ impl Operator {
 
     /// Ignores that a master without a part in the move is loading data or waits for a replica. It
     /// hears of the new owner from other nodes.
-    fn or_by_gossip(&mut self, other: NodeId, told: io::Result<()>) -> io::Result<()> {
-        match told.as_ref().err().and_then(error_reply) {
+    fn or_by_gossip(&mut self, other: NodeId, told: Result<()>) -> Result<()> {
+        match told.as_ref().err().and_then(Error::reply) {
             Some(reply) if reply.starts_with("LOADING ") => Ok(()),
             Some(reply) if lacks_replica(reply) => {
                 self.left_to_gossip.insert(other);
@@ -269,11 +262,8 @@ fn reported(stage: Stage) -> Option<MoveStep> {
 }
 
 /// Returns the error for a part of a recipe that the operator cannot execute. It is never skipped.
-pub(super) fn unknown(part: &dyn std::fmt::Debug) -> io::Error {
-    io::Error::new(
-        io::ErrorKind::Unsupported,
-        format!("this part of a recipe cannot be executed here: {part:?}"),
-    )
+pub(super) fn unknown(part: &dyn std::fmt::Debug) -> Error {
+    failed(format!("this part of a recipe cannot be executed here: {part:?}"))
 }
 
 pub(super) fn slots_of(all: impl IntoIterator<Item = u16>) -> SlotSet {

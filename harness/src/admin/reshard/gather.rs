@@ -5,7 +5,6 @@
 //! if it is different.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::ops::ControlFlow;
 
 use slotproof_model::recipe::Settlement;
@@ -17,6 +16,7 @@ use super::{Keep, MoveStep, Observer, Operator};
 use crate::admin::client::short;
 use crate::admin::manager::Move;
 use crate::admin::resp::Value;
+use crate::admin::{Result, failed};
 
 /// The greatest number of keys with two different values in a slot. If there are more, the operator
 /// gives up.
@@ -40,11 +40,10 @@ impl Operator {
         keep: Keep,
         done: &mut Gathered,
         observer: Observer<'_>,
-    ) -> io::Result<ControlFlow<()>> {
+    ) -> Result<ControlFlow<()>> {
         let ended = self.in_each_database(it, |operator| operator.gather_all(it, keep, done, observer));
-        or_stopped(ended).map_err(|e| {
-            io::Error::new(e.kind(), format!("bringing the keys of slot {} to its owner: {e}", it.slot))
-        })
+        or_stopped(ended)
+            .map_err(|e| e.reworded(|e| format!("bringing the keys of slot {} to its owner: {e}", it.slot)))
     }
 
     fn gather_all(
@@ -53,7 +52,7 @@ impl Operator {
         keep: Keep,
         done: &mut Gathered,
         observer: Observer<'_>,
-    ) -> io::Result<ControlFlow<()>> {
+    ) -> Result<ControlFlow<()>> {
         let (mut last, mut same, are_old) = (Vec::new(), 0, self.has_old_copies(it)?);
         loop {
             let most = self.batch() + done.left.len();
@@ -83,7 +82,7 @@ impl Operator {
             }
             if done.left.len() > MAX_LEFT {
                 let problem = format!("more than {MAX_LEFT} keys have two different values");
-                return Err(io::Error::other(problem));
+                return Err(failed(problem));
             }
             last = found;
         }
@@ -98,7 +97,7 @@ impl Operator {
         keep: Keep,
         done: &mut Gathered,
         observer: Observer<'_>,
-    ) -> io::Result<ControlFlow<()>> {
+    ) -> Result<ControlFlow<()>> {
         let (mut equal, mut texts) = (0, Vec::new());
         let (mut dropped, mut replacing) = (Vec::new(), Vec::new());
         for key in keys {

@@ -5,16 +5,15 @@
 //! all steps for one slot after the other. So nothing is repaired here.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::ops::ControlFlow;
 
 use slotproof_model::NodeId;
 
-use super::confirm::is_unconfirmed;
 use super::keys::Migrated;
-use super::waits::{is_stop, or_stopped, stopped_if, tell};
+use super::waits::{or_stopped, stopped_if, tell};
 use super::{MoveStep, Moved, Observer, Operator};
 use crate::admin::manager::Move;
+use crate::admin::{Error, Result};
 
 /// The greatest number of slots in a group.
 const MAX_SLOTS: usize = 64;
@@ -32,7 +31,7 @@ impl Operator {
     /// # Errors
     /// As [`Self::move_slot`]. Other slots of the group may be open then. If a key has two different
     /// values, the slots without such keys are moved first.
-    pub fn move_slots(&mut self, moves: &[Move], observer: Observer<'_>) -> io::Result<Moved> {
+    pub fn move_slots(&mut self, moves: &[Move], observer: Observer<'_>) -> Result<Moved> {
         let (mut moved, mut done) = (Moved::default(), 0);
         let mut counting = |it: &Move, step: MoveStep| {
             done += usize::from(step == MoveStep::NodeAtOthers);
@@ -51,7 +50,7 @@ impl Operator {
         mut rest: &[Move],
         keys: &mut usize,
         observer: Observer<'_>,
-    ) -> io::Result<ControlFlow<()>> {
+    ) -> Result<ControlFlow<()>> {
         while let Some(first) = rest.first() {
             self.prepare(first, observer)?;
             // After a failover of Redis or Valkey, each open slot can lose writes.
@@ -86,13 +85,13 @@ impl Operator {
         group: &[Move],
         keys: &mut usize,
         observer: Observer<'_>,
-    ) -> io::Result<ControlFlow<()>> {
+    ) -> Result<ControlFlow<()>> {
         let now: Vec<Move> = group.iter().map(|it| self.as_it_is_now(it)).collect();
         let followed = if now.len() > 1 { self.follow(now, keys, observer) } else { Ok(now) };
         let left = match followed {
             Ok(left) => left,
-            Err(e) if is_stop(&e) => return Ok(ControlFlow::Break(())),
-            Err(e) if is_unconfirmed(&e) => return Err(e),
+            Err(Error::Interrupted(_)) => return Ok(ControlFlow::Break(())),
+            Err(e @ Error::Unconfirmed(_)) => return Err(e),
             // Every step can be repeated.
             Err(_) => {
                 self.checked.targets_were_empty = false;
@@ -115,7 +114,7 @@ impl Operator {
         from: &NodeId,
         keys: &mut usize,
         observer: Observer<'_>,
-    ) -> io::Result<BTreeMap<u16, usize>> {
+    ) -> Result<BTreeMap<u16, usize>> {
         let slots: Vec<u16> = group.iter().map(|it| it.slot).collect();
         let found = self.master(from)?.some_keys_of(&slots, MAX_KEYS)?;
         for (it, found) in group.iter().zip(&found) {

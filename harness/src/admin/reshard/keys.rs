@@ -1,6 +1,5 @@
 //! Moves the keys of a slot with MIGRATE, and compares copies of keys that two nodes hold.
 
-use std::io;
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
@@ -10,14 +9,14 @@ use slotproof_model::recipe::broken::BrokenBatch;
 
 use super::ahead::EPOCHS;
 use super::confirm::{RETRY_PAUSE, Retries, lacks_replica};
-use super::guard::NO_JOURNAL;
 use super::waits::pause;
 use super::{MoveStep, Observer, Operator};
-use crate::admin::client::{Peer, error_reply, short};
+use crate::admin::client::{Peer, short};
 use crate::admin::manager::Move;
 use crate::admin::observe::compare::{Compared, compare};
 use crate::admin::observe::route::{Route, TARGET_REPLIED};
 use crate::admin::resp::Value;
+use crate::admin::{Error, Result, failed};
 
 /// How often a MIGRATE is repeated after IOERR, or after the target had copies of keys.
 const MAX_RETRIES: usize = 5;
@@ -53,7 +52,7 @@ impl Operator {
         it: &Move,
         keys: &mut usize,
         observer: Observer<'_>,
-    ) -> io::Result<ControlFlow<()>> {
+    ) -> Result<ControlFlow<()>> {
         let ended = self.in_each_database(it, |operator| operator.keys_of_database(it, keys, observer));
         // Each MIGRATE forgets all replies, so these epochs were read after the last key has left.
         self.forget_ahead_but(&EPOCHS);
@@ -65,7 +64,7 @@ impl Operator {
         it: &Move,
         keys: &mut usize,
         observer: Observer<'_>,
-    ) -> io::Result<ControlFlow<()>> {
+    ) -> Result<ControlFlow<()>> {
         let (mut last, mut same) = (Vec::new(), 0);
         loop {
             let batch = self.batch();
@@ -93,12 +92,7 @@ impl Operator {
         }
     }
 
-    fn migrate(
-        &mut self,
-        it: &Move,
-        keys: &[Vec<u8>],
-        observer: Observer<'_>,
-    ) -> io::Result<ControlFlow<()>> {
+    fn migrate(&mut self, it: &Move, keys: &[Vec<u8>], observer: Observer<'_>) -> Result<ControlFlow<()>> {
         for _ in 0..=MAX_RETRIES {
             if self.try_migrate(it, keys, observer)? == Migrated::All {
                 return Ok(ControlFlow::Continue(()));
@@ -116,7 +110,7 @@ impl Operator {
         it: &Move,
         keys: &[Vec<u8>],
         observer: Observer<'_>,
-    ) -> io::Result<Migrated> {
+    ) -> Result<Migrated> {
         let mut migrated = Migrated::All;
         for part in self.parts(it, keys) {
             if self.migrate_part(it, part, observer)? == Migrated::SomeAreThere {
@@ -134,7 +128,7 @@ impl Operator {
         keys.chunk_by(|a, b| !is_alone(a) && !is_alone(b)).collect()
     }
 
-    fn migrate_part(&mut self, it: &Move, keys: &[Vec<u8>], observer: Observer<'_>) -> io::Result<Migrated> {
+    fn migrate_part(&mut self, it: &Move, keys: &[Vec<u8>], observer: Observer<'_>) -> Result<Migrated> {
         let (mut retries, until) = (0, Instant::now() + DOWN_LIMIT);
         let (mut unconfirmed, mut replace) = (Retries::default(), false);
         loop {
@@ -167,7 +161,7 @@ impl Operator {
         retries: &mut Retries,
         reply: &str,
         observer: Observer<'_>,
-    ) -> io::Result<()> {
+    ) -> Result<()> {
         let master = if reply.starts_with(TARGET_REPLIED) { &it.to } else { &it.from };
         retries.allow(self.master(master)?, "the keys of a MIGRATE, which the source keeps", reply)?;
         pause(it, observer, RETRY_PAUSE)
@@ -180,7 +174,7 @@ impl Operator {
         it: &Move,
         keys: &[Vec<u8>],
         observer: Observer<'_>,
-    ) -> io::Result<ControlFlow<()>> {
+    ) -> Result<ControlFlow<()>> {
         let (mut copies, mut texts) = (Vec::new(), Vec::new());
         for key in keys {
             match self.compare(it, key)? {
@@ -197,7 +191,7 @@ impl Operator {
             let first = texts.first().map_or("", String::as_str);
             let served = self.master(&it.from)?.address();
             let (n, all) = (texts.len(), keys.len());
-            return Err(io::Error::other(format!(
+            return Err(failed(format!(
                 "{n} of {all} keys are at both nodes with different values, {equal} with equal ones. {first}. Nothing was replaced. \
                  Clients get the value at {served}. With --replace that value stays, and the other one is destroyed"
             )));
@@ -211,12 +205,7 @@ impl Operator {
     }
 
     /// Replaces keys at the target by those of the source.
-    pub(super) fn overwrite(
-        &mut self,
-        it: &Move,
-        keys: &[Vec<u8>],
-        observer: Observer<'_>,
-    ) -> io::Result<()> {
+    pub(super) fn overwrite(&mut self, it: &Move, keys: &[Vec<u8>], observer: Observer<'_>) -> Result<()> {
         for part in self.parts(it, keys) {
             let mut unconfirmed = Retries::default();
             while let Err(reply) = self.send(it, part, true, observer)? {
@@ -234,13 +223,13 @@ impl Operator {
     }
 
     /// Compares the values of a key at the source and at the target.
-    pub(super) fn compare(&mut self, it: &Move, key: &[u8]) -> io::Result<Found> {
+    pub(super) fn compare(&mut self, it: &Move, key: &[u8]) -> Result<Found> {
         let (source, target) = self.two(&it.from, &it.to)?;
         let mut retries = Retries::default();
         let compared = loop {
             let compared = compare(source, target, key);
             // The source answers TRYAGAIN in place of ASK until a replica knows that the key is gone.
-            match compared.as_ref().err().and_then(error_reply).filter(|reply| lacks_replica(reply)) {
+            match compared.as_ref().err().and_then(Error::reply).filter(|reply| lacks_replica(reply)) {
                 Some(reply) => retries.allow(source, "that a key has left", reply)?,
                 None => break compared?,
             }
@@ -264,7 +253,7 @@ impl Operator {
         keys: &[Vec<u8>],
         replace: bool,
         observer: Observer<'_>,
-    ) -> io::Result<Result<(), Value>> {
+    ) -> Result<Result<(), Value>> {
         let (route, login, timeout_ms) = (self.route(it)?, self.access.clone(), self.migrate_timeout_ms);
         self.forget_ahead();
         self.await_turn(it, keys.len(), observer)?;
@@ -287,7 +276,7 @@ impl Operator {
             (Ok(Value::Error(e)), _) if e.starts_with("IOERR") || e.contains("BUSYKEY") => {
                 self.guard.note_broken(it, BrokenBatch::failed(keys, before));
             }
-            (Err(e), _) if e.kind() == NO_JOURNAL => {}
+            (Err(Error::NoJournal(_)), _) => {}
             (Err(_), _) => self.guard.note_broken(it, BrokenBatch::unanswered(keys, before)),
             _ => {}
         }
@@ -318,7 +307,7 @@ impl Operator {
         }
     }
 
-    fn route(&mut self, it: &Move) -> io::Result<Route> {
+    fn route(&mut self, it: &Move) -> Result<Route> {
         if let Some(known) = self.routes.get(&(it.from, it.to)) {
             return Ok(known.clone());
         }
@@ -328,8 +317,8 @@ impl Operator {
         Ok(route)
     }
 
-    fn two(&mut self, one: &NodeId, other: &NodeId) -> io::Result<(&mut Peer, &mut Peer)> {
-        let missing = |id| io::Error::other(format!("{id} is not a master that can be reached"));
+    fn two(&mut self, one: &NodeId, other: &NodeId) -> Result<(&mut Peer, &mut Peer)> {
+        let missing = |id| failed(format!("{id} is not a master that can be reached"));
         let (mut first, mut second) = (None, None);
         for (id, peer) in &mut self.masters {
             if id == one {

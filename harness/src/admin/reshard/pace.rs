@@ -3,7 +3,6 @@
 //! A larger batch saves round trips. But the source answers no client during a MIGRATE, and it holds
 //! the values of the batch in its buffers.
 
-use std::io;
 use std::num::NonZeroU32;
 use std::time::{Duration, Instant};
 
@@ -11,6 +10,7 @@ use slotproof_model::NodeId;
 
 use super::waits::pause;
 use super::{Observer, Operator};
+use crate::admin::Result;
 use crate::admin::manager::Move;
 use crate::admin::observe::{Reading, Size};
 
@@ -87,7 +87,7 @@ impl Operator {
     }
 
     /// Returns how many of these keys the next batch of a guarded move has room for.
-    pub(super) fn fit_batch(&mut self, it: &Move, keys: &[Vec<u8>]) -> io::Result<usize> {
+    pub(super) fn fit_batch(&mut self, it: &Move, keys: &[Vec<u8>]) -> Result<usize> {
         if keys.len() <= FIRST_BATCH || self.batch.is_some() || !self.guard.covers(it) {
             return Ok(keys.len());
         }
@@ -110,7 +110,7 @@ impl Operator {
     }
 
     /// Waits until the rate allows a batch with this number of keys.
-    pub(super) fn await_turn(&mut self, it: &Move, keys: usize, observer: Observer<'_>) -> io::Result<()> {
+    pub(super) fn await_turn(&mut self, it: &Move, keys: usize, observer: Observer<'_>) -> Result<()> {
         let Some(rate) = self.max_rate else { return Ok(()) };
         while let Some(left) = self.pace.due.and_then(|due| due.checked_duration_since(Instant::now())) {
             self.guard.departed.keep_alive();

@@ -1,6 +1,5 @@
 //! Executes the steps of a repair.
 
-use std::io;
 use std::ops::ControlFlow;
 
 use slotproof_model::SlotSet;
@@ -9,6 +8,7 @@ use slotproof_model::recipe::{Command, Step};
 use super::follow::unknown;
 use super::waits::{or_stopped, stopped_if, tell};
 use super::{Gathered, Keep, MoveStep, Observer, Operator};
+use crate::admin::Result;
 use crate::admin::manager::Move;
 
 /// How keys get to the owner of their slot.
@@ -36,7 +36,7 @@ impl Operator {
         (keep, transport): (Keep, Transport),
         done: &mut Gathered,
         observer: Observer<'_>,
-    ) -> io::Result<ControlFlow<()>> {
+    ) -> Result<ControlFlow<()>> {
         let mut work = || {
             let mut last: Option<Move> = None;
             for step in steps {
@@ -72,7 +72,7 @@ impl Operator {
     ///
     /// # Errors
     /// The first refusal that the steps do not tolerate, or a step that is no command.
-    pub(crate) fn send_commands(&mut self, slots: &SlotSet, steps: &[Step]) -> io::Result<()> {
+    pub(crate) fn send_commands(&mut self, slots: &SlotSet, steps: &[Step]) -> Result<()> {
         let mut observer = |_: &Move, _| ControlFlow::Continue(());
         for step in steps {
             let Step::Send { at, command, .. } = *step else { return Err(unknown(step)) };

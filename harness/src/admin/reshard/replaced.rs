@@ -1,20 +1,20 @@
 //! Handles masters that are replaced while slots move. A replica may replace the source or the
 //! target at any moment.
 
-use std::io;
 use std::time::{Duration, Instant};
 
 use slotproof_model::recipe::{SlotMove, Step};
 use slotproof_model::{Flags, NodeId, SavedNode, Slot};
 
 use super::follow::{slots_of, unknown};
-use super::waits::{is_stop, pause, tell};
+use super::waits::{pause, tell};
 use super::{MoveStep, Observer, Operator};
-use crate::admin::client::{Peer, error_reply};
+use crate::admin::client::Peer;
 use crate::admin::manager::Move;
 use crate::admin::observe::Reading;
 use crate::admin::observe::route::TARGET_REPLIED;
 use crate::admin::resp::Value;
+use crate::admin::{Error, Result, failed};
 
 /// How long the other master of a move may take to learn of a new master, and the pause between two
 /// checks.
@@ -54,7 +54,7 @@ impl Operator {
     /// # Errors
     /// When the new master cannot be reached, the other master of the move does not learn of it, or
     /// the observer stops the operator.
-    pub(super) fn finds_replacement(&mut self, it: &Move, observer: Observer<'_>) -> io::Result<bool> {
+    pub(super) fn finds_replacement(&mut self, it: &Move, observer: Observer<'_>) -> Result<bool> {
         let mut found = false;
         for (id, other) in [(it.from, it.to), (it.to, it.from)] {
             let master = match self.master_of(&id, &other) {
@@ -97,7 +97,7 @@ impl Operator {
     ///
     /// # Errors
     /// As [`Self::finds_replacement`].
-    pub(super) fn next_source(&mut self, it: &Move, observer: Observer<'_>) -> io::Result<Option<Move>> {
+    pub(super) fn next_source(&mut self, it: &Move, observer: Observer<'_>) -> Result<Option<Move>> {
         // While the source loads the data of its new master, only the target can name that master.
         let until = Instant::now() + NEWS_LIMIT;
         while self.master_of(&it.from, &it.to).is_none() && self.loads(&it.from) && Instant::now() < until {
@@ -114,15 +114,15 @@ impl Operator {
     /// the observer stops the operator.
     pub(super) fn finds_replacement_after(
         &mut self,
-        refusal: &io::Error,
+        refusal: &Error,
         it: &Move,
         observer: Observer<'_>,
-    ) -> io::Result<bool> {
+    ) -> Result<bool> {
         if !self.goes_on_after_an_end(it, observer)? && !self.awaits_replacement(refusal, it, observer)? {
             return Ok(false);
         }
         match self.introduce(it, observer) {
-            Err(e) if is_stop(&e) => Err(e),
+            Err(e @ Error::Interrupted(_)) => Err(e),
             // The next attempt meets any other error again.
             _ => Ok(true),
         }
@@ -132,16 +132,11 @@ impl Operator {
     /// loads the data of its new master, and cannot name it before. So this waits if a node is
     /// loading, or if it said that the other node is no master. A node also says so of a new master that it
     /// has not heard of yet, and then the steps can be repeated as soon as it has.
-    fn awaits_replacement(
-        &mut self,
-        refusal: &io::Error,
-        it: &Move,
-        observer: Observer<'_>,
-    ) -> io::Result<bool> {
+    fn awaits_replacement(&mut self, refusal: &Error, it: &Move, observer: Observer<'_>) -> Result<bool> {
         let until = Instant::now() + NEWS_LIMIT;
-        let is_sign = error_reply(refusal).is_some_and(is_sign_of_replacement);
+        let is_sign = refusal.reply().is_some_and(is_sign_of_replacement);
         while !self.finds_replacement(it, observer)? {
-            if error_reply(refusal) == Some(NO_MASTER) && self.all_know_masters_of(it) {
+            if refusal.reply() == Some(NO_MASTER) && self.all_know_masters_of(it) {
                 break;
             }
             if !is_sign || Instant::now() >= until {
@@ -167,7 +162,7 @@ impl Operator {
     ///
     /// # Errors
     /// When no replica replaces the master in time, or the observer stops the operator.
-    fn goes_on_after_an_end(&mut self, it: &Move, observer: Observer<'_>) -> io::Result<bool> {
+    fn goes_on_after_an_end(&mut self, it: &Move, observer: Observer<'_>) -> Result<bool> {
         let lost = self.masters.iter_mut().filter_map(|(id, master)| master.is_lost().then_some(*id));
         let lost: Vec<NodeId> = lost.collect();
         for id in &lost {
@@ -186,7 +181,7 @@ impl Operator {
 
     /// If a replica has replaced a master of the move, does what the recipe has before its steps are
     /// repeated.
-    fn introduce(&mut self, it: &Move, observer: Observer<'_>) -> io::Result<()> {
+    fn introduce(&mut self, it: &Move, observer: Observer<'_>) -> Result<()> {
         let now = self.as_it_is_now(it);
         if now == *it || self.follows_target(&now) {
             return Ok(());
@@ -206,7 +201,7 @@ impl Operator {
 
     /// Waits until a replica has replaced the source or the target, which has ended, or until this
     /// master runs again. Returns false if it has no replica, and does not answer either.
-    fn wait_for_successor(&mut self, ended: &NodeId, it: &Move, observer: Observer<'_>) -> io::Result<bool> {
+    fn wait_for_successor(&mut self, ended: &NodeId, it: &Move, observer: Observer<'_>) -> Result<bool> {
         let (nodes, timeout) = self
             .ask_another(ended, |master| Ok((master.view()?.saved.nodes, master.node_timeout_or_usual())))?;
         // The failover may be over already.
@@ -242,21 +237,15 @@ impl Operator {
                     }
                     false => "",
                 };
-                return Err(io::Error::other(format!(
-                    "{address} is down, and no replica has replaced it{why}"
-                )));
+                return Err(failed(format!("{address} is down, and no replica has replaced it{why}")));
             }
             pause(it, observer, NEWS_PAUSE)?;
         }
     }
 
     /// Asks the masters in turn, but not this one, until one of them answers.
-    pub(super) fn ask_another<T>(
-        &mut self,
-        not: &NodeId,
-        ask: impl Fn(&mut Peer) -> io::Result<T>,
-    ) -> io::Result<T> {
-        let mut failed = io::Error::other("no other master answers");
+    pub(super) fn ask_another<T>(&mut self, not: &NodeId, ask: impl Fn(&mut Peer) -> Result<T>) -> Result<T> {
+        let mut failed = failed("no other master answers");
         for (_, master) in self.masters.iter_mut().filter(|(id, _)| *id != not) {
             match ask(master) {
                 Ok(answer) => return Ok(answer),
@@ -302,7 +291,7 @@ impl Operator {
         by: &NodeId,
         it: &Move,
         observer: Observer<'_>,
-    ) -> io::Result<()> {
+    ) -> Result<()> {
         let until = Instant::now() + NEWS_LIMIT;
         loop {
             let nodes = self.master(by)?.view()?.saved.nodes;
@@ -311,7 +300,7 @@ impl Operator {
             }
             if Instant::now() >= until {
                 let by = self.master(by)?.address();
-                return Err(io::Error::other(format!("{by} does not hear that {master} is a master now")));
+                return Err(failed(format!("{by} does not hear that {master} is a master now")));
             }
             pause(it, observer, NEWS_PAUSE)?;
         }
@@ -327,7 +316,7 @@ fn is_sign_of_replacement(reply: &str) -> bool {
 }
 
 /// Whether a node loads its data. A node tests the rights first, so a refused PING says nothing.
-fn is_loading(node: &mut Peer) -> io::Result<bool> {
+fn is_loading(node: &mut Peer) -> Result<bool> {
     Ok(match node.call(&["PING"])? {
         reply if reply.is_denied() => Reading::of_info(node)?.is_loading() == Some(true),
         reply => matches!(reply, Value::Error(e) if e.starts_with("LOADING")),

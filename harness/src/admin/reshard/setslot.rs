@@ -1,12 +1,12 @@
 //! Sends the commands of a recipe to a node, for one slot or for several.
 
-use std::io;
 use std::time::{Duration, Instant};
 
 use slotproof_model::recipe::{Command, Refusal};
 use slotproof_model::{BEING_REPLACED, NodeId, SlotSet};
 
 use super::confirm::lacks_replica;
+use crate::admin::Result;
 use crate::admin::client::Peer;
 use crate::admin::resp::Value;
 
@@ -21,8 +21,8 @@ impl Peer {
     pub(super) fn call_until_replaced(
         &mut self,
         words: &[String],
-        pause: &mut dyn FnMut(Duration) -> io::Result<()>,
-    ) -> io::Result<Value> {
+        pause: &mut dyn FnMut(Duration) -> Result<()>,
+    ) -> Result<Value> {
         let until = Instant::now() + REPLACED_LIMIT;
         loop {
             let reply = self.call(words)?;
@@ -47,7 +47,7 @@ impl Peer {
         slots: &SlotSet,
         command: &Command,
         tolerated: Option<Refusal>,
-    ) -> io::Result<Option<Refusal>> {
+    ) -> Result<Option<Refusal>> {
         let bounds: Vec<String> = slots.ranges().map(|(first, last)| format!("{first} {last}")).collect();
         let mut requests = vec![split(&command.text_for_ranges(&bounds.join(" "), &NodeId::to_string))];
         let mut replies = self.call_all(&requests)?;
@@ -78,7 +78,7 @@ pub(super) fn outcome(
     reply: &Value,
     command: &Command,
     tolerated: Option<Refusal>,
-) -> io::Result<Option<Refusal>> {
+) -> Result<Option<Refusal>> {
     match (reply, command) {
         (Value::Error(e), _) if tolerated.is_some() && Refusal::parse(e) == tolerated => Ok(tolerated),
         (Value::Status(s), Command::Bump) if s.starts_with("BUMPED") || s.starts_with("STILL") => Ok(None),

@@ -1,7 +1,5 @@
 //! Waits for other nodes. The observer can stop the operator during each of them.
 
-use std::fmt;
-use std::io;
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
@@ -9,37 +7,26 @@ use slotproof_model::recipe::Epochs;
 
 use super::{MoveStep, Observer, Operator};
 use crate::admin::manager::Move;
+use crate::admin::{Error, Result, failed};
 
 /// How long the target of a move may take to learn the epoch of the source, and the pause between
 /// two checks.
 const EPOCH_LIMIT: Duration = Duration::from_secs(15);
 const EPOCH_PAUSE: Duration = Duration::from_millis(10);
 
-/// The error of an operator that was stopped while it waited.
-#[derive(Debug)]
-struct Stopped;
-
-impl fmt::Display for Stopped {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the operator was stopped")
-    }
-}
-
-impl std::error::Error for Stopped {}
-
 /// Tells the observer of a step.
 ///
 /// # Errors
 /// When the observer stops the operator. [`or_stopped`] recognises this error.
-pub(super) fn tell(it: &Move, observer: Observer<'_>, step: MoveStep) -> io::Result<()> {
+pub(super) fn tell(it: &Move, observer: Observer<'_>, step: MoveStep) -> Result<()> {
     stopped_if(observer(it, step))
 }
 
 /// Returns the error of [`tell`] in place of `Break`.
-pub(super) fn stopped_if(flow: ControlFlow<()>) -> io::Result<()> {
+pub(super) fn stopped_if(flow: ControlFlow<()>) -> Result<()> {
     match flow {
         ControlFlow::Continue(()) => Ok(()),
-        ControlFlow::Break(()) => Err(io::Error::other(Stopped)),
+        ControlFlow::Break(()) => Err(Error::Interrupted("the operator was stopped".into())),
     }
 }
 
@@ -48,7 +35,7 @@ pub(super) fn stopped_if(flow: ControlFlow<()>) -> io::Result<()> {
 ///
 /// # Errors
 /// As [`tell`].
-pub(super) fn tell_all(group: &[Move], observer: Observer<'_>, step: &MoveStep) -> io::Result<()> {
+pub(super) fn tell_all(group: &[Move], observer: Observer<'_>, step: &MoveStep) -> Result<()> {
     let mut told = Ok(());
     for it in group {
         told = told.and(tell(it, observer, step.clone()));
@@ -60,28 +47,23 @@ pub(super) fn tell_all(group: &[Move], observer: Observer<'_>, step: &MoveStep) 
 ///
 /// # Errors
 /// As [`tell`].
-pub(super) fn pause(it: &Move, observer: Observer<'_>, time: Duration) -> io::Result<()> {
+pub(super) fn pause(it: &Move, observer: Observer<'_>, time: Duration) -> Result<()> {
     tell(it, observer, MoveStep::Waiting)?;
     std::thread::park_timeout(time);
     Ok(())
 }
 
-/// Whether this is the error of [`tell`].
-pub(super) fn is_stop(error: &io::Error) -> bool {
-    error.get_ref().is_some_and(|inner| inner.is::<Stopped>())
-}
-
 /// Returns `Break` in place of the error of [`tell`].
-pub(super) fn or_stopped(ended: io::Result<ControlFlow<()>>) -> io::Result<ControlFlow<()>> {
+pub(super) fn or_stopped(ended: Result<ControlFlow<()>>) -> Result<ControlFlow<()>> {
     match ended {
-        Err(e) if is_stop(&e) => Ok(ControlFlow::Break(())),
+        Err(Error::Interrupted(_)) => Ok(ControlFlow::Break(())),
         ended => ended,
     }
 }
 
 impl Operator {
     /// Waits until NODE will make the target's config epoch greater than the source's.
-    pub(super) fn wait_epochs(&mut self, it: &Move, observer: Observer<'_>) -> io::Result<()> {
+    pub(super) fn wait_epochs(&mut self, it: &Move, observer: Observer<'_>) -> Result<()> {
         let Move { from, to, .. } = it;
         let until = Instant::now() + EPOCH_LIMIT;
         loop {
@@ -92,7 +74,7 @@ impl Operator {
             }
             if Instant::now() >= until {
                 let (from, to) = (self.master(from)?.address(), self.master(to)?.address());
-                return Err(io::Error::other(format!(
+                return Err(failed(format!(
                     "{to} (config epoch {target}, current epoch {current}) does not hear of the config epoch {source} of {from}, \
                      so it would lose the slot again. \
                     The keys are at {to}, and clients find them by ASK"

@@ -11,16 +11,15 @@
 //! Where a cancel depends on the state of the source, a script checks that state and cancels in one
 //! step. With two requests, the state could change in between.
 
-use std::io;
-
 use slotproof_model::NodeId;
 use slotproof_model::recipe::Atomic;
 
 use super::record::{Phase, Record, VALKEY_STATES};
 use crate::admin::client::info::refusal;
-use crate::admin::manager::{Survey, failed};
+use crate::admin::manager::Survey;
 use crate::admin::observe::Reading;
 use crate::admin::resp::Value;
+use crate::admin::{Result, failed};
 
 /// Cancels all exports of a Valkey node. The arguments are lists of words: final states, states in
 /// which a cancel is safe, and the jobs that may be cancelled. Returns 1 if it is too late for one of
@@ -68,7 +67,7 @@ pub(crate) fn cancel(
     (from, to): (NodeId, NodeId),
     id: &str,
     others: &[&str],
-) -> io::Result<Cancel> {
+) -> Result<Cancel> {
     if atomic == Atomic::Redis {
         return cancel_import(survey, (from, to), id);
     }
@@ -101,7 +100,7 @@ pub(crate) fn cancel(
 }
 
 /// Cancels all exports of a Slotproof node, if each of them is a hand-over with one of these names.
-fn cancel_handover(survey: &mut Survey, from: NodeId, ids: &[&str]) -> io::Result<Cancel> {
+fn cancel_handover(survey: &mut Survey, from: NodeId, ids: &[&str]) -> Result<Cancel> {
     let source = survey.peer(&from)?;
     let records = source.jobs_of(from, Atomic::HandOver)?.map_err(failed)?;
     let exports: Vec<_> = records.iter().filter(|r| !r.is_import && r.is_live()).collect();
@@ -118,7 +117,7 @@ fn cancel_handover(survey: &mut Survey, from: NodeId, ids: &[&str]) -> io::Resul
     }
 }
 
-fn cancel_import(survey: &mut Survey, (from, to): (NodeId, NodeId), id: &str) -> io::Result<Cancel> {
+fn cancel_import(survey: &mut Survey, (from, to): (NodeId, NodeId), id: &str) -> Result<Cancel> {
     let words = ["CLUSTER", "MIGRATION", "CANCEL", "ID", id];
     let target = survey.peer(&to)?;
     // The target has no such task if it has taken the slots, or if it was cancelled before.
@@ -134,7 +133,7 @@ fn cancel_import(survey: &mut Survey, (from, to): (NodeId, NodeId), id: &str) ->
 ///
 /// # Errors
 /// When the source refuses, or does not answer.
-pub(crate) fn remove_left_over(survey: &mut Survey, from: &NodeId, id: &str) -> io::Result<()> {
+pub(crate) fn remove_left_over(survey: &mut Survey, from: &NodeId, id: &str) -> Result<()> {
     let source = survey.peer(from)?;
     match source.call(&["EVAL_RO", CANCEL_FAILED, "0", id])? {
         Value::Int(0) => Ok(()),

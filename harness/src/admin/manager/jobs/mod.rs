@@ -10,7 +10,6 @@ mod record;
 mod shards;
 
 use std::collections::BTreeSet;
-use std::io;
 
 use slotproof_model::NodeId;
 
@@ -22,8 +21,9 @@ pub(crate) use shards::{all_shards, leader, readings, shard, silent_replica, sup
 
 use super::event::{Event, EventKind};
 use super::shell::quote;
-use super::{AGREEMENT, Console, Survey, doubt, failed, within};
+use super::{AGREEMENT, Console, Survey, within};
 use crate::admin::observe::Reading;
+use crate::admin::{Error, Result, failed};
 
 /// The greatest number of jobs that a message names.
 const MAX_SHOWN: usize = 10;
@@ -42,7 +42,7 @@ impl Jobs {
     ///
     /// # Errors
     /// When a master does not answer.
-    pub(crate) fn read(survey: &mut Survey) -> io::Result<Self> {
+    pub(crate) fn read(survey: &mut Survey) -> Result<Self> {
         let mut jobs = Self::default();
         within(AGREEMENT, || {
             jobs = Self::read_once(survey)?;
@@ -55,7 +55,7 @@ impl Jobs {
     ///
     /// # Errors
     /// When a master does not answer.
-    pub(crate) fn read_once(survey: &mut Survey) -> io::Result<Self> {
+    pub(crate) fn read_once(survey: &mut Survey) -> Result<Self> {
         let (mut records, mut read, mut unknown) = (Vec::new(), BTreeSet::new(), Vec::new());
         for member in &mut survey.members {
             match member.peer.jobs(member.id) {
@@ -106,7 +106,7 @@ impl Jobs {
     }
 
     /// Returns an error if a job is under way for which `concerns` is true. It says how to go on.
-    pub(crate) fn refuse(&self, survey: &Survey, concerns: impl Fn(&Job) -> bool) -> io::Result<()> {
+    pub(crate) fn refuse(&self, survey: &Survey, concerns: impl Fn(&Job) -> bool) -> Result<()> {
         let jobs = self.under_way().filter(|job| concerns(job)).take(MAX_SHOWN);
         let list: String = jobs.map(|job| format!("\n    - {}.", job.sentence(survey))).collect();
         if list.is_empty() {
@@ -124,12 +124,12 @@ impl Jobs {
 ///
 /// # Errors
 /// Also when a master does not answer.
-pub(crate) fn none_under_way(survey: &mut Survey) -> io::Result<()> {
+pub(crate) fn none_under_way(survey: &mut Survey) -> Result<()> {
     Jobs::read_once(survey)?.refuse(survey, |_| true)
 }
 
 /// Like [`none_under_way`], and also returns an error if a master does not list its jobs.
-pub(crate) fn certainly_none(survey: &mut Survey) -> io::Result<()> {
+pub(crate) fn certainly_none(survey: &mut Survey) -> Result<()> {
     for master in survey.members.iter_mut().filter(|member| member.is_master()) {
         let unknown = |why| failed(format!("it is not known whether a node has jobs: {why}"));
         master.peer.jobs(master.id)?.map_err(|why| unknown(format!("{}: {why}", master.address())))?;
@@ -137,16 +137,16 @@ pub(crate) fn certainly_none(survey: &mut Survey) -> io::Result<()> {
     none_under_way(survey)
 }
 
-/// Like [`none_under_way`], for the jobs of one master. Fails with a [`doubt`] if that master does not
+/// Like [`none_under_way`], for the jobs of one master. Fails with a [`Error::Doubt`] if that master does not
 /// list them.
-pub(crate) fn none_at(console: &mut dyn Console, survey: &mut Survey, master: NodeId) -> io::Result<()> {
+pub(crate) fn none_at(console: &mut dyn Console, survey: &mut Survey, master: NodeId) -> Result<()> {
     let jobs = Jobs::read_once(survey)?;
     jobs.unknown_sentences().for_each(|text| console.warn(format_args!("{text}")));
     if let Some(it) = survey.members.iter_mut().find(|it| it.id == master && it.is_master())
         && let Err(why) = it.peer.jobs(master)?
     {
         let address = it.address();
-        return Err(doubt(format!(
+        return Err(Error::Doubt(format!(
             "nothing was sent, because a job of {address} could lose keys, and it does not list its jobs: {why}"
         )));
     }
@@ -155,12 +155,12 @@ pub(crate) fn none_at(console: &mut dyn Console, survey: &mut Survey, master: No
 
 /// Fails if a node may have the only copy of moved keys. A source without slots follows its target at once, even
 /// before that has taken them.
-pub(crate) fn no_last_copy_at(survey: &mut Survey, node: NodeId) -> io::Result<()> {
+pub(crate) fn no_last_copy_at(survey: &mut Survey, node: NodeId) -> Result<()> {
     let master = survey.member(&node).and_then(|member| member.master).unwrap_or(node);
     let mut is_open =
         |id| Some(survey.peer(&id).and_then(Reading::of_info).ok()?.has_open_handover() == Some(true));
     if is_open(node) == Some(true) && is_open(master) != Some(false) {
-        return Err(io::Error::other(format!(
+        return Err(failed(format!(
             "{} has not finished a hand-over, and may have the only copy of its keys. Try again when the \
              target serves the slots. If the target has failed permanently, send this node CLUSTER FAILOVER \
              TAKEOVER, and forget the target",

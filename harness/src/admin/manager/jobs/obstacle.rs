@@ -2,12 +2,12 @@
 //! The answer chooses the way of a move. It does not say whether the target is ready for clients.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 
 use slotproof_model::NodeId;
 use slotproof_model::recipe::Atomic;
 
 use super::{silent_replica, supposed_shard};
+use crate::admin::Result;
 use crate::admin::client::info::refusal;
 use crate::admin::client::short;
 use crate::admin::manager::{Move, Survey, followers};
@@ -24,7 +24,7 @@ pub(crate) fn obstacle(
     survey: &mut Survey,
     moves: &[Move],
     doubts: &mut Vec<String>,
-) -> io::Result<Option<String>> {
+) -> Result<Option<String>> {
     let pairs: BTreeSet<(NodeId, NodeId)> = moves.iter().map(|it| (it.from, it.to)).collect();
     let mut masters = BTreeMap::new();
     for id in pairs.iter().flat_map(|(from, to)| [*from, *to]).collect::<BTreeSet<_>>() {
@@ -75,7 +75,7 @@ fn refused_login(
     to: &NodeId,
     atomic: Atomic,
     doubts: &mut Vec<String>,
-) -> io::Result<Option<String>> {
+) -> Result<Option<String>> {
     let [auth, user] = match atomic {
         Atomic::HandOver => ["masterauth", "masteruser"],
         _ => ["primaryauth", "primaryuser"],

@@ -2,13 +2,13 @@
 //! CLUSTER MIGRATION STATUS of Redis. Both replies become the same records.
 
 use std::collections::BTreeSet;
-use std::io;
 use std::time::Duration;
 
 use slotproof_model::recipe::Atomic;
 use slotproof_model::{NodeId, SLOTS, SlotSet};
 
 use super::judge::WAIT_LIMIT;
+use crate::admin::Result;
 use crate::admin::client::info::{Told, refusal};
 use crate::admin::client::{Peer, short};
 use crate::admin::manager::set_of;
@@ -269,7 +269,7 @@ impl Peer {
     ///
     /// # Errors
     /// When the connection fails.
-    pub(crate) fn atomic(&mut self) -> io::Result<Option<Atomic>> {
+    pub(crate) fn atomic(&mut self) -> Result<Option<Atomic>> {
         match expected(&Reading::take_sections(self, &[])?) {
             Some(Atomic::HandOver) if !self.hands_over()? => Ok(None),
             other => Ok(other),
@@ -281,7 +281,7 @@ impl Peer {
     ///
     /// # Errors
     /// When the connection fails.
-    pub(crate) fn hands_over(&mut self) -> io::Result<bool> {
+    pub(crate) fn hands_over(&mut self) -> Result<bool> {
         Ok(match self.call(listing(Atomic::HandOver))? {
             Value::Error(e) => e.starts_with("NOPERM"),
             reply => matches!(reply, Value::Array(_)),
@@ -292,7 +292,7 @@ impl Peer {
     ///
     /// # Errors
     /// When the connection fails.
-    pub(crate) fn jobs_of(&mut self, at: NodeId, atomic: Atomic) -> io::Result<Told<Vec<Record>>> {
+    pub(crate) fn jobs_of(&mut self, at: NodeId, atomic: Atomic) -> Result<Told<Vec<Record>>> {
         Ok(parse(at, atomic, &self.call(listing(atomic))?, None))
     }
 
@@ -300,14 +300,14 @@ impl Peer {
     ///
     /// # Errors
     /// When the connection fails.
-    pub(crate) fn jobs(&mut self, at: NodeId) -> io::Result<Told<Vec<Record>>> {
+    pub(crate) fn jobs(&mut self, at: NodeId) -> Result<Told<Vec<Record>>> {
         let reading = Reading::take_sections(self, &[])?;
         self.jobs_given(at, &reading)
     }
 
     /// Like [`Self::jobs`], with the node's reading. If it has refused INFO, it gets the
     /// requests of both servers.
-    pub(crate) fn jobs_given(&mut self, at: NodeId, reading: &Reading) -> io::Result<Told<Vec<Record>>> {
+    pub(crate) fn jobs_given(&mut self, at: NodeId, reading: &Reading) -> Result<Told<Vec<Record>>> {
         if reading.info.is_ok() {
             let Some(atomic) = expected(reading) else { return Ok(Ok(Vec::new())) };
             let now_us = reading.number("server_time_usec");

@@ -12,6 +12,7 @@ use crate::admin::client::{Access, Origin, Peer, short};
 use crate::admin::manager::ranges;
 use crate::admin::manager::survey::{Member, Seen, Survey, set_of};
 use crate::admin::resp::split_address;
+use crate::admin::{Result, failed};
 
 /// The greatest number of words of one list of slots. It has more than one only if it is wrapped.
 const MAX_PIECES: usize = 4096;
@@ -184,7 +185,7 @@ impl Checked {
                 let master = Seen { id, address: Address::default(), flags, master: None, epoch: 0, slots };
                 silent.push((
                     master.clone(),
-                    format!("the master {id} has a replica, and the check does not list it"),
+                    failed(format!("the master {id} has a replica, and the check does not list it")),
                 ));
                 master
             });

@@ -9,17 +9,17 @@ mod words;
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::io;
 use std::path::Path;
 
 use slotproof_model::{Flags, NodeId, Saved};
 
 use self::checked::Checked;
 pub(crate) use self::checked::unnamed_node;
+use super::counted;
 use super::survey::{Member, Pool, Seen, Survey, set_of};
-use super::{counted, failed};
 use crate::admin::client::limits::MAX_TEXT;
 use crate::admin::client::{Access, Origin, Peer};
+use crate::admin::{Error, Result, failed};
 use crate::input::{all_files_below, read_pasted};
 
 /// The greatest number of nodes. Each gets a view, so the memory grows with the square of this number.
@@ -46,12 +46,12 @@ impl SavedViews {
     /// # Errors
     /// When the text has neither a view nor the output of `--cluster check`, or a line of a node is
     /// damaged or ambiguous.
-    pub fn add(&mut self, text: &str) -> io::Result<()> {
+    pub fn add(&mut self, text: &str) -> Result<()> {
         if self.add_any(text)? { Ok(()) } else { Err(failed(NO_VIEW)) }
     }
 
     /// Like [`Self::add`]. Returns false if the text says nothing about a cluster.
-    fn add_any(&mut self, text: &str) -> io::Result<bool> {
+    fn add_any(&mut self, text: &str) -> Result<bool> {
         let breaks = text.matches('\n').count().max(text.matches('\r').count()) + text.matches("\\n").count();
         if breaks > MAX_LINES {
             return Err(failed(format!("it has more than {MAX_LINES} lines, which is the limit")));
@@ -77,16 +77,17 @@ impl SavedViews {
     ///
     /// # Errors
     /// Also when the file cannot be read, or has more than 8 MiB.
-    pub fn add_file(&mut self, path: &Path) -> io::Result<()> {
-        let named = |path: &Path, e: io::Error| io::Error::new(e.kind(), format!("{}: {e}", path.display()));
+    pub fn add_file(&mut self, path: &Path) -> Result<()> {
+        let named = |path: &Path, e: Error| e.reworded(|why| format!("{}: {why}", path.display()));
         let mut files = vec![path.to_path_buf()];
         if path.is_dir() {
-            files = all_files_below(path).map_err(|e| named(path, e))?;
+            files = all_files_below(path).map_err(|e| named(path, e.into()))?;
             files.retain(|file| !OTHER_FILES.iter().any(|ending| file.to_string_lossy().ends_with(ending)));
         }
         let mut has_any = false;
         for file in files {
             has_any |= read_pasted(&file, MAX_TEXT)
+                .map_err(Error::from)
                 .and_then(|text| self.add_any(&text))
                 .map_err(|e| named(&file, e))?;
         }
@@ -110,7 +111,7 @@ impl SavedViews {
     /// Returns the survey in which the node `entry` comes first, or else the node of the first view. A node
     /// without a view of its own is absent if a view marks it as failed, or if several views suspect it and none
     /// differs. Without a majority of masters, no node ever marks it.
-    pub(crate) fn survey(&self, entry: Option<&str>) -> io::Result<Survey> {
+    pub(crate) fn survey(&self, entry: Option<&str>) -> Result<Survey> {
         if let Some(checked) = self.checked.as_ref().filter(|_| self.views.is_empty()) {
             return Ok(checked.survey());
         }
@@ -134,7 +135,7 @@ impl SavedViews {
                 Some(&(by, seen)) => {
                     let why =
                         format!("{} has the flags {} in the view of {}", seen.at(), seen.flags, by.address());
-                    silent.push((seen.clone(), why));
+                    silent.push((seen.clone(), failed(why)));
                 }
                 None => newest.extend(all.iter().copied().min_by_key(|(_, seen)| Reverse(seen.epoch))),
             }
@@ -213,6 +214,6 @@ impl SavedViews {
     }
 }
 
-fn too_many() -> io::Error {
+fn too_many() -> Error {
     failed(format!("the saved views name more than {MAX_NODES} nodes, which is the limit"))
 }

@@ -7,6 +7,7 @@ use slotproof_model::{Flags, SLOTS, Saved, nodes_conf};
 
 use super::slots::{self, Reading};
 use super::words::{Gap, Word, is_id};
+use crate::admin::Result;
 use crate::admin::client::short;
 
 /// The greatest number of lines over which one field is wrapped.

@@ -3,6 +3,7 @@
 use slotproof_model::SLOTS;
 
 use super::words::{Gap, Word, is_id};
+use crate::admin::Result;
 
 /// The greatest number of ways to read one list. Real lists have one or two.
 const MAX_READINGS: usize = 16;

@@ -5,7 +5,6 @@
 //! while the master pauses its writes, and only then can a key count as different.
 
 use std::collections::BTreeSet;
-use std::io;
 use std::time::{Duration, Instant};
 
 use slotproof_model::{SlotSet, key_slot};
@@ -14,8 +13,9 @@ use super::ReplaceOptions;
 use super::digest::digests;
 use super::follow::catch_up;
 use crate::admin::client::Peer;
-use crate::admin::manager::{Console, counted, failed};
+use crate::admin::manager::{Console, counted};
 use crate::admin::readiness::key_name;
+use crate::admin::{Error, Result, failed};
 
 /// How often a key is tried again before writes are paused for it.
 const RETRIES: usize = 4;
@@ -49,7 +49,7 @@ impl Pair<'_> {
     ///
     /// # Errors
     /// When a node does not answer or refuses a request, or a key cannot be read during one pause.
-    pub(super) fn compare(&mut self, console: &mut dyn Console) -> io::Result<Compared> {
+    pub(super) fn compare(&mut self, console: &mut dyn Console) -> Result<Compared> {
         self.replica.command(&["READONLY"])?;
         let mut databases = BTreeSet::new();
         for node in [&mut self.master, &mut self.replica] {
@@ -73,7 +73,7 @@ impl Pair<'_> {
     }
 
     /// Returns the first keys of the selected database that differ. Adds those that were read to `count`.
-    fn database(&mut self, console: &mut dyn Console, count: &mut usize) -> io::Result<Vec<Vec<u8>>> {
+    fn database(&mut self, console: &mut dyn Console, count: &mut usize) -> Result<Vec<Vec<u8>>> {
         let (mut undecided, mut told) = (Vec::new(), Instant::now());
         for of_master in [true, false] {
             let mut cursor = None;
@@ -102,14 +102,14 @@ impl Pair<'_> {
         self.decide(console, undecided)
     }
 
-    fn missing_at_master(&mut self, keys: Vec<Vec<u8>>) -> io::Result<Vec<Vec<u8>>> {
+    fn missing_at_master(&mut self, keys: Vec<Vec<u8>>) -> Result<Vec<Vec<u8>>> {
         let types = self.master.types(&keys)?;
         let is_missing = |kind: &Option<String>| kind.as_deref().is_none_or(|kind| kind == "none");
         Ok(keys.into_iter().zip(types).filter(|(_, kind)| is_missing(kind)).map(|(key, _)| key).collect())
     }
 
     /// Returns the keys that are not shown to be equal.
-    fn not_equal(&mut self, keys: Vec<Vec<u8>>) -> io::Result<Vec<Vec<u8>>> {
+    fn not_equal(&mut self, keys: Vec<Vec<u8>>) -> Result<Vec<Vec<u8>>> {
         if keys.is_empty() {
             return Ok(keys);
         }
@@ -125,7 +125,7 @@ impl Pair<'_> {
     }
 
     /// Returns the first of these keys that differ.
-    fn decide(&mut self, console: &mut dyn Console, mut keys: Vec<Vec<u8>>) -> io::Result<Vec<Vec<u8>>> {
+    fn decide(&mut self, console: &mut dyn Console, mut keys: Vec<Vec<u8>>) -> Result<Vec<Vec<u8>>> {
         for _ in 0..RETRIES {
             keys = self.not_equal(keys)?;
         }
@@ -153,7 +153,7 @@ impl Pair<'_> {
 
     /// Like [`Self::not_equal`], while no client writes. Returns `None` if the pause was too short to tell.
     /// The master ends the pause by itself if this program is killed.
-    fn while_paused(&mut self, keys: &[Vec<u8>]) -> io::Result<Option<Vec<Vec<u8>>>> {
+    fn while_paused(&mut self, keys: &[Vec<u8>]) -> Result<Option<Vec<Vec<u8>>>> {
         let (limit, begun) = (self.options.pause_time, Instant::now());
         self.master.command(&["CLIENT", "PAUSE", &limit.as_millis().to_string(), "WRITE"])?;
         let rest = self.not_equal(keys.to_vec());
@@ -163,7 +163,7 @@ impl Pair<'_> {
         Ok(Some(rest?).filter(|rest| rest.is_empty() || in_time))
     }
 
-    fn too_slow(&self, key: &[u8]) -> io::Error {
+    fn too_slow(&self, key: &[u8]) -> Error {
         failed(format!(
             "it is not known whether {} has the correct value of the key {}: it could not be read in a \
              pause of {:?}. --pause-time allows a longer pause, and --no-compare leaves the comparison out",

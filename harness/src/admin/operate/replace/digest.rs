@@ -8,9 +8,9 @@ mod stored;
 
 use std::collections::HashSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::io;
 use std::ops::Range;
 
+use crate::admin::Result;
 use crate::admin::client::Peer;
 use crate::admin::observe::scan::{page, strings};
 use crate::admin::resp::Value;
@@ -231,7 +231,7 @@ fn field<'a>(pairs: &'a [Value], name: &str) -> Option<&'a Value> {
 ///
 /// # Errors
 /// When the node does not answer, or refuses a request.
-pub(super) fn digests(node: &mut Peer, keys: &[Vec<u8>]) -> io::Result<Vec<Option<u64>>> {
+pub(super) fn digests(node: &mut Peer, keys: &[Vec<u8>]) -> Result<Vec<Option<u64>>> {
     let mut all = Vec::with_capacity(keys.len());
     for keys in keys.chunks(KEYS_AT_ONCE) {
         let readings = read_keys(node, keys)?;
@@ -245,7 +245,7 @@ pub(super) fn digests(node: &mut Peer, keys: &[Vec<u8>]) -> io::Result<Vec<Optio
 ///
 /// # Errors
 /// As [`digests`].
-pub(crate) fn read_keys(node: &mut Peer, keys: &[impl AsRef<[u8]>]) -> io::Result<Vec<Reading>> {
+pub(crate) fn read_keys(node: &mut Peer, keys: &[impl AsRef<[u8]>]) -> Result<Vec<Reading>> {
     let begin = |_| Reading { open: vec![Part::Type], facts: HashSet::new(), is_torn: false };
     let mut readings: Vec<Reading> = keys.iter().map(begin).collect();
     loop {

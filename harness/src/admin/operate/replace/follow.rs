@@ -1,13 +1,13 @@
 //! Waits until a replica has the data of its master.
 
-use std::io;
 use std::time::{Duration, Instant};
 
 use slotproof_model::recipe::membership::Consent;
 
 use crate::admin::client::Peer;
-use crate::admin::manager::{Console, Work, failed};
+use crate::admin::manager::{Console, Work};
 use crate::admin::observe::{Link, Reading};
+use crate::admin::{Result, failed};
 
 /// How long a replica may be without a link and without a transfer. A replica tries once a second, so
 /// this time means that it is refused.
@@ -38,12 +38,12 @@ impl Growth {
     }
 }
 
-fn ask(node: &mut Peer, section: &str) -> io::Result<Reading> {
+fn ask(node: &mut Peer, section: &str) -> Result<Reading> {
     Reading::take_sections(node, &[section])?.required(node)
 }
 
 /// Returns the replication state of a replica, unless it can never catch up.
-fn state(replica: &mut Peer) -> io::Result<Reading> {
+fn state(replica: &mut Peer) -> Result<Reading> {
     let info = ask(replica, "replication")?;
     if let Some(write) = info.unapplied_write() {
         return Err(failed(format!("{} could not apply a write of its master: {write}", replica.address())));
@@ -63,7 +63,7 @@ pub(crate) fn synchronise(
     master: &mut Peer,
     replica: &mut Peer,
     stall_time: Duration,
-) -> io::Result<()> {
+) -> Result<()> {
     let (name, mut growth) = (replica.address(), Growth::new());
     let (begun, mut busy) = (Instant::now(), Instant::now());
     let mut loads_since = None;
@@ -109,7 +109,7 @@ pub(crate) fn synchronise(
 ///
 /// # Errors
 /// When that takes longer than `limit`, or the rewrite has failed and is not repeated.
-pub(super) fn wait_for_file(console: &mut dyn Console, node: &mut Peer, limit: Duration) -> io::Result<()> {
+pub(super) fn wait_for_file(console: &mut dyn Console, node: &mut Peer, limit: Duration) -> Result<()> {
     let (name, begun, mut told) = (node.address(), Instant::now(), Instant::now());
     loop {
         let info = ask(node, "persistence")?;
@@ -139,16 +139,13 @@ pub(super) fn wait_for_file(console: &mut dyn Console, node: &mut Peer, limit: D
 ///
 /// # Errors
 /// When the file stays incomplete, unless the operator has given up the last copy.
-pub(crate) fn await_file(console: &mut dyn Console, node: &mut Peer, consent: Consent) -> io::Result<()> {
+pub(crate) fn await_file(console: &mut dyn Console, node: &mut Peer, consent: Consent) -> Result<()> {
     match wait_for_file(console, node, super::ReplaceOptions::default().plan.stall_time) {
         Err(why) if consent == Consent::Last => {
             console.warn(format_args!("A restart may lose the keys: {why}."))
         }
         Err(why) => {
-            return Err(io::Error::new(
-                why.kind(),
-                format!("{why}\nTo go on anyway, add --discard-last-copy"),
-            ));
+            return Err(why.and_line("To go on anyway, add --discard-last-copy"));
         }
         Ok(()) => {}
     }
@@ -159,7 +156,7 @@ pub(crate) fn await_file(console: &mut dyn Console, node: &mut Peer, consent: Co
 ///
 /// # Errors
 /// When the replica makes no progress for `stall_time`, or cannot apply a write.
-pub(crate) fn catch_up(master: &mut Peer, replica: &mut Peer, stall_time: Duration) -> io::Result<()> {
+pub(crate) fn catch_up(master: &mut Peer, replica: &mut Peer, stall_time: Duration) -> Result<()> {
     let (at_master, mut growth) = (ask(master, "replication")?, Growth::new());
     let wanted = at_master.offset().filter(|_| at_master.is_master() == Some(true));
     let wanted = wanted.ok_or_else(|| failed(format!("{} is no longer a master", master.address())))?;

@@ -7,7 +7,6 @@ mod compare;
 pub(super) mod digest;
 pub(super) mod follow;
 
-use std::io;
 use std::time::Duration;
 
 use slotproof_model::NodeId;
@@ -20,11 +19,10 @@ use super::{Run, add_node, change, del_node, destroy, failover, views};
 use crate::admin::client::{Access, Peer};
 use crate::admin::manager::replacement::{Replacement, Stage};
 use crate::admin::manager::shell::quote;
-use crate::admin::manager::{
-    self, AGREEMENT, Console, JOINING, Survey, Way, copies, counted, failed, within,
-};
+use crate::admin::manager::{self, AGREEMENT, Console, JOINING, Survey, Way, copies, counted, within};
 use crate::admin::planner::{self, MoveOptions};
 use crate::admin::readiness::Needs;
+use crate::admin::{Error, Result, failed};
 use compare::{Compared, Pair};
 
 /// The greatest number of steps. A replacement needs four, unless the roles of nodes change meanwhile.
@@ -60,7 +58,7 @@ pub fn replace(
     new: &str,
     access: &Access,
     options: &ReplaceOptions,
-) -> io::Result<()> {
+) -> Result<()> {
     console.step(format_args!("Replacing {old} by {new}"));
     change(console, |console, run| take_steps(console, run, [old, new], access, options))
 }
@@ -71,7 +69,7 @@ fn take_steps(
     [old, new]: [&str; 2],
     access: &Access,
     options: &ReplaceOptions,
-) -> io::Result<String> {
+) -> Result<String> {
     if let Some(first) = Replacement::find(old, new, access)? {
         run.narrow_to(console, &first.survey, &[first.old, first.new])?;
     }
@@ -100,7 +98,7 @@ fn step(
     run: &mut Run,
     it: &mut Replacement,
     options: &ReplaceOptions,
-) -> io::Result<()> {
+) -> Result<()> {
     let (old, new) = (it.survey.called(&it.old), it.survey.called(&it.new));
     let access = it.survey.access.clone();
     match (it.stage, it.source) {
@@ -139,7 +137,7 @@ fn step(
 }
 
 /// Opens another connection to a member.
-fn connect(survey: &mut Survey, id: &NodeId) -> io::Result<Peer> {
+fn connect(survey: &mut Survey, id: &NodeId) -> Result<Peer> {
     let access = survey.access.clone();
     let known = survey.peer(id)?;
     Peer::open(&known.host, known.port, &access)
@@ -151,13 +149,13 @@ fn copy(
     it: &mut Replacement,
     master: NodeId,
     options: &ReplaceOptions,
-) -> io::Result<()> {
+) -> Result<()> {
     let slots = it.survey.member(&master).map(|member| member.slots.clone());
     let slots = slots.ok_or_else(|| failed(format!("{master} does not answer")))?;
     let (mut master, mut replica) = (connect(&mut it.survey, &master)?, connect(&mut it.survey, &it.new)?);
     let (source, new) = (master.address(), replica.address());
     let stays = stays(it);
-    let explained = |e: io::Error| io::Error::new(e.kind(), format!("{e}\n{stays}"));
+    let explained = |e: Error| e.and_line(&stays);
     console.step(format_args!("Waiting until {new} has the data of {source}"));
     follow::synchronise(console, &mut master, &mut replica, options.plan.stall_time).map_err(explained)?;
     follow::wait_for_file(console, &mut replica, options.plan.stall_time).map_err(explained)?;
@@ -185,7 +183,7 @@ fn check_again(
     it: &Replacement,
     master: NodeId,
     options: &ReplaceOptions,
-) -> io::Result<()> {
+) -> Result<()> {
     let mut gate = Gate::new(&it.survey, &options.plan);
     gate.before_replacement(console, [it.old, it.new, master])
         .map_err(|e| failed(format!("{e}.\nDo not leave it as it is: it could be elected. {}", stays(it))))
@@ -202,11 +200,7 @@ fn stays(it: &Replacement) -> String {
 }
 
 /// Lets the other replicas of the shard follow the new master, and waits until they have its data.
-fn gather_replicas(
-    console: &mut dyn Console,
-    it: &mut Replacement,
-    options: &ReplaceOptions,
-) -> io::Result<()> {
+fn gather_replicas(console: &mut dyn Console, it: &mut Replacement, options: &ReplaceOptions) -> Result<()> {
     let (old, new) = (it.old, it.new);
     let others = it.survey.members.iter().filter(|member| member.id != old);
     let replicas: Vec<(NodeId, NodeId)> = others.filter_map(|m| Some((m.id, m.master?))).collect();
@@ -230,7 +224,7 @@ fn gather_replicas(
 }
 
 /// Waits until a condition holds, and each node sees the others in the roles that they have.
-fn agree(survey: &Survey, holds: impl Fn(&Survey) -> bool) -> io::Result<()> {
+fn agree(survey: &Survey, holds: impl Fn(&Survey) -> bool) -> Result<()> {
     let agreed = within(JOINING, || {
         let survey = survey.again()?;
         let is_known = |node: &manager::Member| {

@@ -7,7 +7,6 @@ mod job;
 mod risks;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 
 use slotproof_model::{Flags, NodeId};
 
@@ -15,6 +14,7 @@ use super::Faults;
 use super::cluster::Cluster;
 use super::notes::Notes;
 use super::snapshot::{Facts, Node};
+use crate::admin::Result;
 use crate::admin::manager::{Move, Survey, jobs};
 use crate::admin::readiness::Readiness;
 use job::Job;
@@ -34,7 +34,7 @@ pub(super) fn check(
     moves: &[Move],
     faults: Faults,
     notes: &mut Notes,
-) -> io::Result<()> {
+) -> Result<()> {
     let jobs = jobs_of(survey, cluster, moves, notes);
     if !jobs.is_empty() {
         match survey.is_saved() {

@@ -3,12 +3,12 @@
 //! Both depend on the numbers of nodes and on their files, and not on the order of events.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 
 use slotproof_model::NodeId;
 use slotproof_model::migration::MAX_WITNESSES;
 
 use super::job::{Job, named};
+use crate::admin::Result;
 use crate::admin::manager::{Survey, counted};
 use crate::admin::observe::{Fsync, Reading};
 use crate::admin::planner::Faults;
@@ -52,7 +52,7 @@ pub(super) fn check(
     jobs: &[Job<'_>],
     faults: Faults,
     notes: &mut Notes,
-) -> io::Result<()> {
+) -> Result<()> {
     let members: BTreeMap<NodeId, &Node> = jobs.iter().flat_map(Job::members).map(|n| (n.id, n)).collect();
     let mut files = BTreeMap::new();
     for node in members.values() {
@@ -81,7 +81,7 @@ pub(super) fn check(
 }
 
 impl Files {
-    fn read(survey: &mut Survey, facts: &Facts, node: &Node) -> io::Result<Option<Self>> {
+    fn read(survey: &mut Survey, facts: &Facts, node: &Node) -> Result<Option<Self>> {
         if survey.is_saved() {
             return Ok(None);
         }

@@ -6,7 +6,6 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::io;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
@@ -17,6 +16,7 @@ use super::super::cluster::Cluster;
 use super::super::laboratory::Laboratory;
 use super::super::tried::Harm;
 use super::search::{Executor, Explored, Found, NEEDED, Patient};
+use crate::admin::Result;
 use crate::admin::manager::{Event, EventKind, Survey, set_of};
 
 /// The parts of the whole time that the usual repair of one kind of trouble gets, and a search for
@@ -66,7 +66,7 @@ impl Checker {
     ///
     /// # Errors
     /// When a node has not answered in time, so that the survey has lost it.
-    pub(crate) fn look(&mut self, survey: &mut Survey, masters: Masters, broken: SlotSet) -> io::Result<()> {
+    pub(crate) fn look(&mut self, survey: &mut Survey, masters: Masters, broken: SlotSet) -> Result<()> {
         let members = survey.members.len();
         self.snapshot = match Cluster::read(survey).map(|(cluster, _)| cluster) {
             Err(e) if survey.members.len() < members => return Err(e),

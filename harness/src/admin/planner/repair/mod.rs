@@ -7,7 +7,6 @@ mod shell;
 mod trouble;
 
 use std::fmt;
-use std::io;
 
 use serde::Serialize;
 use slotproof_model::check::scenario::Evidence;
@@ -30,6 +29,7 @@ use crate::admin::manager::shell::quote;
 use crate::admin::manager::{self, Health, Survey, counted};
 use crate::admin::readiness::Receiver;
 use crate::admin::reshard::Kept;
+use crate::admin::{Result, failed};
 pub(crate) use checked::{CheckedRepair, Checker};
 use search::{Executor, Found, NEEDED, Patient};
 use shell::{Routes, redis_cli};
@@ -130,12 +130,7 @@ impl Repair {
 /// # Errors
 /// When a node does not answer, the cluster was never finished, or the nodes cannot become one cluster
 /// without a loss.
-pub fn plan_repair(
-    entry: &str,
-    other_nodes: &[String],
-    access: &Access,
-    limits: &Limits,
-) -> io::Result<Repair> {
+pub fn plan_repair(entry: &str, other_nodes: &[String], access: &Access, limits: &Limits) -> Result<Repair> {
     if other_nodes.is_empty() {
         return plan_slots(entry, access, limits, Demand::Service);
     }
@@ -153,7 +148,7 @@ pub fn plan_repair(
     Ok(repair)
 }
 
-fn plan_slots(entry: &str, access: &Access, limits: &Limits, demand: Demand) -> io::Result<Repair> {
+fn plan_slots(entry: &str, access: &Access, limits: &Limits, demand: Demand) -> Result<Repair> {
     let (survey, mut repair) = examine(entry, access, limits, Sight::ReadOnly)?;
     if repair.is_healthy() {
         repair.demand = demand;
@@ -195,15 +190,15 @@ pub(crate) fn examine(
     access: &Access,
     limits: &Limits,
     sight: Sight,
-) -> io::Result<(Survey, Repair)> {
+) -> Result<(Survey, Repair)> {
     let (mut survey, health) = manager::wait_for_agreement(entry, access)?;
     survey.uses_one_database()?;
     if let Some(text) = manager::left_unfinished(&mut survey)? {
-        return Err(io::Error::other(text));
+        return Err(failed(text));
     }
     survey.is_no_lone_shard()?;
     if let Some(absent) = survey.absent.iter().find(|a| a.is_master && a.has_slots) {
-        return Err(io::Error::other(format!(
+        return Err(failed(format!(
             "a master with slots does not answer: {}. Its slots are not given away: start it, or let a replica replace it. \
              If nodes run at new addresses, slotproof cluster fix {} --node HOST:PORT,... introduces them again",
             absent.why,
@@ -211,7 +206,7 @@ pub(crate) fn examine(
         )));
     }
     if let Some(absent) = survey.missed().find(|absent| masterless::is_empty_target(&survey, &absent.id)) {
-        return Err(io::Error::other(format!(
+        return Err(failed(format!(
             "keys were moving to a master that does not answer: {}. Start it. If it has failed \
              permanently, slotproof cluster fix {entry} --fix-with-unreachable-masters takes these keys \
              from its replica",
@@ -286,13 +281,13 @@ pub(crate) fn examine(
 }
 
 /// Returns an error if a master would evict keys during these steps. No world has a limit of memory.
-fn evicts_nothing(survey: &mut Survey, steps: &[Step], slots: &SlotSet) -> io::Result<()> {
+fn evicts_nothing(survey: &mut Survey, steps: &[Step], slots: &SlotSet) -> Result<()> {
     let numbers = Vec::from_iter(slots.iter().map(u16::from));
     for (from, to) in steps.iter().filter_map(Step::keys) {
         if let Some(receiver) = Receiver::read(survey.peer(&to)?, &numbers)?
             && receiver.evicts_for(survey.peer(&from)?)?
         {
-            return Err(io::Error::other(format!(
+            return Err(failed(format!(
                 "{} would evict keys to make room for those of {}. Raise maxmemory there. A move can also be taken \
                  back, by slotproof cluster fix {}",
                 survey.called(&to),
@@ -306,10 +301,10 @@ fn evicts_nothing(survey: &mut Survey, steps: &[Step], slots: &SlotSet) -> io::R
 
 /// Plans to introduce nodes that do not know each other. This comes before slots are examined,
 /// because no command can name an unknown node.
-fn meet(repair: &mut Repair, survey: &mut Survey, health: &Health) -> io::Result<()> {
+fn meet(repair: &mut Repair, survey: &mut Survey, health: &Health) -> Result<()> {
     for (viewer, node) in &health.strangers {
         if let Some((slot, _)) = health.shared.iter().find(|(_, owners)| owners.contains(node)) {
-            return Err(io::Error::other(format!(
+            return Err(failed(format!(
                 "slot {slot} has several owners, and not all nodes know {}. When they meet, all owners but one delete its keys. \
                  slotproof cluster fix {} --search-multiple-owners moves the keys to one of them first",
                 survey.called(node),
@@ -327,7 +322,7 @@ fn meet(repair: &mut Repair, survey: &mut Survey, health: &Health) -> io::Result
 }
 
 /// Plans to give a master to shards without one. Only their replicas have the keys of their slots.
-fn promote(repair: &mut Repair, survey: &mut Survey, health: &Health) -> io::Result<()> {
+fn promote(repair: &mut Repair, survey: &mut Survey, health: &Health) -> Result<()> {
     repair.new_masters = masterless::promotions(survey, &health.masterless)?;
     for (at, line) in repair.new_masters.iter().flat_map(Promotion::commands) {
         repair.promotions.push(format!("{} cluster {line}", redis_cli(&survey.called(&at), &survey.access)));

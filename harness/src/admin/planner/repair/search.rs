@@ -4,7 +4,6 @@
 //! are explored, the shortest first, until one repairs the slot in every order of events.
 
 use std::collections::BTreeSet;
-use std::io;
 use std::time::Duration;
 
 use slotproof_model::check::scenario::Evidence;
@@ -19,6 +18,7 @@ use super::super::laboratory::Laboratory;
 use super::super::snapshot::Node;
 use super::super::trial::Trial;
 use super::super::tried::{Finding, Harm, Tried};
+use crate::admin::Result;
 
 /// The greatest number of nodes in a small world.
 const MAX_NODES: usize = 5;
@@ -131,11 +131,7 @@ impl<'a> Patient<'a> {
     ///
     /// # Errors
     /// As [`Laboratory::one`].
-    pub(super) fn search(
-        &self,
-        laboratory: &mut Laboratory<'_>,
-        keep: Duration,
-    ) -> io::Result<Option<Found>> {
+    pub(super) fn search(&self, laboratory: &mut Laboratory<'_>, keep: Duration) -> Result<Option<Found>> {
         let plans: Vec<Vec<(Step, Need)>> =
             self.possible_owners().into_iter().map(|id| self.candidates(id)).collect();
         let longest = plans.iter().map(Vec::len).max().unwrap_or(0);
@@ -220,7 +216,7 @@ impl<'a> Patient<'a> {
         time: Duration,
         steps: Vec<Step>,
         attempt: Attempt,
-    ) -> io::Result<Explored> {
+    ) -> Result<Explored> {
         let slot = self.cast.marked(BROKEN).unwrap_or(0);
         let mut keys: Vec<Key> = Vec::new();
         for (holder, name) in self.trouble.holders.iter().zip(KEYS) {

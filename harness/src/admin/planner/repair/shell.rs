@@ -1,12 +1,12 @@
 //! Writes the steps of a repair as lines of a shell script.
 
 use std::collections::BTreeMap;
-use std::io;
 
 use slotproof_model::NodeId;
 use slotproof_model::recipe::Step;
 
 use super::super::snapshot::Snapshot;
+use crate::admin::Result;
 use crate::admin::client::{Access, Tls};
 use crate::admin::manager::Survey;
 use crate::admin::manager::shell::{quote, quote_twice};
@@ -76,7 +76,7 @@ pub(super) fn lines(
 ///
 /// # Errors
 /// When a node does not answer, or a target has no port that its source can use.
-pub(super) fn routes(survey: &mut Survey, steps: &[Step]) -> io::Result<Routes> {
+pub(super) fn routes(survey: &mut Survey, steps: &[Step]) -> Result<Routes> {
     let mut routes = Routes::new();
     for (from, to) in steps.iter().filter_map(Step::keys) {
         let with_tls = survey.peer(&from)?.migrates_with_tls()?;

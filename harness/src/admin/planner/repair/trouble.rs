@@ -2,7 +2,6 @@
 //! because the same commands repair all of them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 
 use slotproof_model::recipe::Trouble;
 use slotproof_model::{NodeId, SLOTS, Slot, SlotSet};
@@ -12,6 +11,7 @@ use crate::admin::manager::hidden::Hidden;
 use crate::admin::manager::parallel::side_by_side;
 use crate::admin::manager::troubles::troubles;
 use crate::admin::manager::{Member, Survey};
+use crate::admin::{Result, failed};
 
 /// For each master, the slots of which it holds keys.
 pub(super) type Held = BTreeMap<NodeId, BTreeSet<u16>>;
@@ -45,7 +45,7 @@ pub(super) fn sentence(trouble: &Trouble, snapshot: &Snapshot) -> String {
 ///
 /// # Errors
 /// When a master does not answer, or its answer is invalid.
-pub(super) fn held(survey: &mut Survey, hidden: &Hidden) -> io::Result<Held> {
+pub(super) fn held(survey: &mut Survey, hidden: &Hidden) -> Result<Held> {
     let open: BTreeSet<u16> =
         survey.masters().flat_map(|m| m.migrating.keys().chain(m.importing.keys()).copied()).collect();
     let shared: BTreeSet<u16> = crate::admin::manager::Health::seen(survey).shared.into_keys().collect();
@@ -58,7 +58,7 @@ pub(super) fn held(survey: &mut Survey, hidden: &Hidden) -> io::Result<Held> {
     });
     let mut all = Held::new();
     for read in read {
-        let (member, held) = read.ok_or_else(|| io::Error::other("a node did not count its keys in time"))?;
+        let (member, held) = read.ok_or_else(|| failed("a node did not count its keys in time"))?;
         let mut held = held?;
         held.extend(hidden.at(&member.id).map(|(slot, _)| slot));
         all.insert(member.id, held);
@@ -67,7 +67,7 @@ pub(super) fn held(survey: &mut Survey, hidden: &Hidden) -> io::Result<Held> {
     Ok(all)
 }
 
-fn holds(member: &mut Member, asked: &[u16]) -> io::Result<BTreeSet<u16>> {
+fn holds(member: &mut Member, asked: &[u16]) -> Result<BTreeSet<u16>> {
     let mut held: BTreeSet<u16> = member.peer.keys_in_slots(asked)?.into_keys().collect();
     held.extend(member.foreign_keys()?.into_keys());
     Ok(held)

@@ -5,19 +5,19 @@
 //! A full node of Redis 8 takes no subscriber, so its counter of messages shows what has arrived.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::time::{Duration, Instant, SystemTime};
 
 use slotproof_model::recipe::Dissent;
 use slotproof_model::{Flags, NodeId, Saved, SavedNode};
 
 use super::{REPLY_TIMEOUT, connect};
-use crate::admin::client::{CLOSED, Peer, error_reply};
+use crate::admin::client::Peer;
 use crate::admin::manager::Move;
 use crate::admin::observe::Reading;
 use crate::admin::reshard::waits::pause;
 use crate::admin::reshard::{Observer, Operator};
 use crate::admin::resp::Value;
+use crate::admin::{Error, Result, failed};
 
 pub(crate) const CHANNEL: &str = "slotproof:barrier";
 /// How long the nodes may disagree, in addition to two node timeouts.
@@ -41,7 +41,7 @@ impl Operator {
         it: &Move,
         opens: bool,
         observer: Observer<'_>,
-    ) -> io::Result<()> {
+    ) -> Result<()> {
         let needs_all = opens && !self.accepts_unchecked && !self.guard.gives_up_absent;
         let (nodes, timeout) = self.ask_another(&it.from, |master| {
             Ok((master.view()?.saved.nodes, master.node_timeout_or_usual()))
@@ -72,7 +72,7 @@ impl Operator {
                 (Err(why), _) => why,
             };
             if begun.elapsed() >= limit {
-                return Err(io::Error::other(format!(
+                return Err(failed(format!(
                     "the nodes have not come to agree within {} s: {why}. slotproof audit shows more",
                     limit.as_secs()
                 )));
@@ -85,24 +85,22 @@ impl Operator {
     }
 
     /// Fails unless the user has accepted that a node refuses a check.
-    fn go_on_unflushed(&mut self, refusal: &io::Error) -> io::Result<()> {
+    fn go_on_unflushed(&mut self, refusal: &Error) -> Result<()> {
         let text = format!(
             "is not known whether old heartbeats are under way, which can cost a slot that moves again at once \
              ({refusal}). Grant +publish +subscribe &{CHANNEL}"
         );
         if !self.accepts_unchecked {
-            return Err(io::Error::other(format!("it {text}, or give --accept-risk unchecked")));
+            return Err(failed(format!("it {text}, or give --accept-risk unchecked")));
         }
         self.guard.warn(format!("It {text}"));
         Ok(())
     }
 
     /// Lets the barrier pass without the answer of one node, unless it `needs_all`.
-    fn do_without(&mut self, error: &io::Error, needs_all: bool) -> io::Result<()> {
+    fn do_without(&mut self, error: &Error, needs_all: bool) -> Result<()> {
         if needs_all {
-            return Err(io::Error::other(format!(
-                "{error} (--accept-risk unchecked goes on without that node)"
-            )));
+            return Err(failed(format!("{error} (--accept-risk unchecked goes on without that node)")));
         }
         self.guard.warn(format!("The move has not waited for the agreement of one node: {error}"));
         Ok(())
@@ -123,8 +121,9 @@ impl Operator {
         let (ids, mut open) = (Vec::from_iter(running.keys().copied()), Pings::new());
         let (mut first, mut difference): (Option<Saved>, _) = (None, None);
         // The first request after a restart fails, although the node takes part in the cluster.
-        let view =
-            |peer: &mut Peer| peer.view().or_else(|e| if e.kind() == CLOSED { peer.view() } else { Err(e) });
+        let view = |peer: &mut Peer| {
+            peer.view().or_else(|e| if matches!(e, Error::Closed(_)) { peer.view() } else { Err(e) })
+        };
         for (id, node) in running.clone() {
             match self.guard.watch(&node, &self.access).and_then(view) {
                 Ok(view) => {
@@ -158,7 +157,7 @@ impl Operator {
     }
 
     /// Lets each node publish a message, and waits until all nodes have all of these.
-    fn flush_links(&mut self, running: &mut Running, needs_all: bool) -> io::Result<()> {
+    fn flush_links(&mut self, running: &mut Running, needs_all: bool) -> Result<()> {
         let (mut listeners, mut full) = (Vec::new(), Running::new());
         for node in running.values() {
             let (mut listener, words) = (connect(node, &self.access)?, ["SUBSCRIBE", CHANNEL]);
@@ -170,7 +169,7 @@ impl Operator {
             }
         }
         let before = (!full.is_empty()).then(|| {
-            io::Result::Ok([self.count(running, count_published)?, self.count(&full, count_received)?])
+            Ok::<_, Error>([self.count(running, count_published)?, self.count(&full, count_received)?])
         });
         let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos();
         let mut sent = BTreeSet::new();
@@ -178,7 +177,7 @@ impl Operator {
             let message = format!("{} {now}", node.id);
             match self.guard.watch(node, &self.access)?.count(&["PUBLISH", CHANNEL, &message]) {
                 Ok(_) => drop(sent.insert(message)),
-                Err(e) if e.kind() == CLOSED || error_reply(&e).is_some() => return Err(e),
+                Err(e @ (Error::Closed(_) | Error::Reply(..))) => return Err(e),
                 // A node whose writes are paused holds PUBLISH back.
                 Err(e) => {
                     self.do_without(&e, needs_all)?;
@@ -204,7 +203,7 @@ impl Operator {
 
     /// Waits until each full node has received as many messages as the others have published since `before`.
     /// Those are counted over the longer time, so a new message of a client can't stand in for a missing one.
-    fn await_counts(&mut self, running: &Running, full: &Running, before: &[Counts; 2]) -> io::Result<()> {
+    fn await_counts(&mut self, running: &Running, full: &Running, before: &[Counts; 2]) -> Result<()> {
         let begun = Instant::now();
         loop {
             let (received, published) =
@@ -224,7 +223,7 @@ impl Operator {
         }
     }
 
-    fn count(&mut self, nodes: &Running, count: fn(&mut Peer) -> io::Result<u64>) -> io::Result<Counts> {
+    fn count(&mut self, nodes: &Running, count: fn(&mut Peer) -> Result<u64>) -> Result<Counts> {
         nodes.values().map(|node| Ok((node.id, count(self.guard.watch(node, &self.access)?)?))).collect()
     }
 }
@@ -233,19 +232,17 @@ fn runs(node: &SavedNode) -> bool {
     !node.flags.any(Flags::FAIL.with(Flags::NOADDR).with(Flags::HANDSHAKE))
 }
 
-fn count_published(node: &mut Peer) -> io::Result<u64> {
+fn count_published(node: &mut Peer) -> Result<u64> {
     let counters = Reading::take_sections(node, &["commandstats"])?.required(node)?;
     Ok(counters.info.ok().and_then(|it| it.calls("publish")).unwrap_or(0))
 }
 
-fn count_received(node: &mut Peer) -> io::Result<u64> {
+fn count_received(node: &mut Peer) -> Result<u64> {
     let counters = Reading::take(node)?.cluster.map_err(|why| node.wrong("CLUSTER INFO", &why))?;
     Ok(counters.number("cluster_stats_messages_publish_received").unwrap_or(0))
 }
 
 /// Whether a node has refused a request, and would do so again.
-fn is_forbidden(error: &io::Error) -> bool {
-    error_reply(error)
-        .map(|text| Value::Error(text.into()))
-        .is_some_and(|it| it.is_denied() || it.is_unknown())
+fn is_forbidden(error: &Error) -> bool {
+    error.reply().map(|text| Value::Error(text.into())).is_some_and(|it| it.is_denied() || it.is_unknown())
 }

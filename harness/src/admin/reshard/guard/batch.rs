@@ -12,15 +12,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::time::{Duration, Instant};
 
-use super::NO_JOURNAL;
 use super::journal::{Entry, Journal, directory, now_ms, try_directory};
 use super::replicas::Position;
-use crate::admin::client::{CLOSED, Peer};
+use crate::admin::client::Peer;
 use crate::admin::manager::Move;
 use crate::admin::observe::probes;
 use crate::admin::observe::route::{Route, migrate_time, migrate_words};
 use crate::admin::reshard::{Observer, Operator};
 use crate::admin::resp::Value;
+use crate::admin::{Error, Result, failed};
 
 /// The reply of PTTL for a key that does not exist.
 const NO_KEY: Value = Value::Int(-2);
@@ -34,12 +34,12 @@ enum Attempt {
     /// Nothing was done, because the source lacks these keys.
     Lacks(Vec<Vec<u8>>),
     /// The reply was lost, so any of the keys may have left.
-    Unanswered(io::Error),
+    Unanswered(Error),
 }
 
 impl Operator {
     /// Checks the directory of a journal, and the rights for it, with requests that change nothing.
-    pub(super) fn may_keep_journal(&mut self, it: &Move) -> io::Result<()> {
+    pub(super) fn may_keep_journal(&mut self, it: &Move) -> Result<()> {
         if self.guard.replicas.is_empty() {
             return Ok(());
         }
@@ -49,7 +49,7 @@ impl Operator {
             if let Some((name, reply)) = probes::refused(master, names)?.first() {
                 let refusal = master.unexpected(&[name.to_uppercase()], reply);
                 let all = probes::JOURNAL.concat().join(" +");
-                return Err(io::Error::other(format!("{refusal}. The journal of the move needs +{all}")));
+                return Err(failed(format!("{refusal}. The journal of the move needs +{all}")));
             }
         }
         Ok(())
@@ -59,8 +59,8 @@ impl Operator {
     pub(in crate::admin::reshard) fn with_journal<T>(
         &mut self,
         it: &Move,
-        work: impl FnOnce(&mut Self) -> io::Result<T>,
-    ) -> io::Result<T> {
+        work: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<T> {
         let (history, shard) = (Position::of_master(self.master(&it.to)?)?.history, self.target_shard(it));
         self.guard.journal = Some(Journal::new(it.slot, shard, history));
         self.guard.is_recording = true;
@@ -78,7 +78,7 @@ impl Operator {
         (route, option): (&Route, Option<&str>),
         keys: &[Vec<u8>],
         observer: Observer<'_>,
-    ) -> io::Result<Value> {
+    ) -> Result<Value> {
         if let Some(why) = self.guard.unsaved {
             return Err(unsaved(why));
         }
@@ -111,7 +111,7 @@ impl Operator {
                     }
                 }
                 Attempt::Unanswered(error) => {
-                    if error.kind() == CLOSED {
+                    if matches!(error, Error::Closed(_)) {
                         // A source that runs answers this only after the transaction.
                         let _ = source.call_slow(&["PING"], migrate_time(timeout_ms));
                         // The steps of a move are repeated for a master without a connection.
@@ -146,7 +146,7 @@ impl Operator {
     }
 
     /// Writes the early file of a batch.
-    fn save_early(&mut self, entries: Vec<Entry>) -> io::Result<()> {
+    fn save_early(&mut self, entries: Vec<Entry>) -> Result<()> {
         let Some(journal) = self.guard.journal.as_ref().filter(|_| !entries.is_empty()) else {
             return Ok(());
         };
@@ -171,7 +171,7 @@ impl Operator {
 
     /// Fills the journal from the target, which may have the only copy of these keys. If that fails,
     /// its replicas must have them before any further key moves.
-    fn secure_from_target(&mut self, it: &Move, keys: &[Vec<u8>], observer: Observer<'_>) -> io::Result<()> {
+    fn secure_from_target(&mut self, it: &Move, keys: &[Vec<u8>], observer: Observer<'_>) -> Result<()> {
         let copied = self.master(&it.to).and_then(|target| read_imported(target, keys));
         let copied = copied.map(|entries| self.add_to_journal(entries));
         copied.or_else(|_| self.wait_for_all_replicas(it.to, it, observer)).inspect_err(|_| {
@@ -202,17 +202,17 @@ impl Operator {
     }
 }
 
-fn unsaved(why: io::ErrorKind) -> io::Error {
+fn unsaved(why: io::ErrorKind) -> Error {
     let place = directory().map(|path| format!(" in {path:?}")).unwrap_or_default();
     let text = format!(
         "the journal cannot be saved{place} ({why}), so a crash of this program could lose keys. Set XDG_STATE_HOME \
          to a directory that this user can write"
     );
-    io::Error::new(NO_JOURNAL, text)
+    Error::NoJournal(text)
 }
 
 /// Reads the values that a master has of keys whose slot it imports.
-fn read_imported(target: &mut Peer, keys: &[Vec<u8>]) -> io::Result<Vec<Entry>> {
+fn read_imported(target: &mut Peer, keys: &[Vec<u8>]) -> Result<Vec<Entry>> {
     let asking = || vec![&b"ASKING"[..]];
     let requests = keys.iter().flat_map(|key| [asking(), vec![b"DUMP", key], asking(), vec![b"PTTL", key]]);
     let mut replies = target.call_all(&Vec::from_iter(requests))?.into_iter().skip(1).step_by(2);
@@ -228,12 +228,7 @@ fn lacks_key(reply: &Value) -> bool {
     matches!(reply, Value::Error(e) if e.starts_with("ASK ") || e.starts_with("TRYAGAIN "))
 }
 
-fn transact(
-    source: &mut Peer,
-    migrate: Vec<Vec<u8>>,
-    keys: &[Vec<u8>],
-    time: Duration,
-) -> io::Result<Attempt> {
+fn transact(source: &mut Peer, migrate: Vec<Vec<u8>>, keys: &[Vec<u8>], time: Duration) -> Result<Attempt> {
     let each = |command: &'static str| keys.iter().map(move |key| vec![command.as_bytes(), key]);
     let mut requests = vec![vec![&b"MULTI"[..]]];
     requests.extend(each("DUMP").chain(each("PTTL")));

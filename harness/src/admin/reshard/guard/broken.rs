@@ -2,11 +2,11 @@
 //! other guards, this one serves each move key by key.
 
 use std::collections::BTreeSet;
-use std::io;
 
 use slotproof_model::recipe::broken::{BrokenBatch, Source};
 
 use super::Guard;
+use crate::admin::Result;
 use crate::admin::client::{Peer, short};
 use crate::admin::manager::Move;
 use crate::admin::observe::count_writes;
@@ -41,7 +41,7 @@ impl Guard {
 impl Operator {
     /// Returns what is known of the source before a MIGRATE. The writes of a process are counted once,
     /// and only if the target may have copies already, so a planned move sends no further request.
-    pub(in crate::admin::reshard) fn source_before(&mut self, it: &Move) -> io::Result<Source> {
+    pub(in crate::admin::reshard) fn source_before(&mut self, it: &Move) -> Result<Source> {
         let Some(run_id) = self.master(&it.from)?.known_run_id() else { return Ok(Source::default()) };
         if !self.checked.targets_were_empty && !self.guard.writes.contains_key(&run_id) {
             let writes = count_writes(self.master(&it.from)?)?.ok();
@@ -51,7 +51,7 @@ impl Operator {
     }
 
     /// Looks at the target for the keys that have left the source in an unknown way.
-    pub(in crate::admin::reshard) fn account_for_broken(&mut self, it: &Move) -> io::Result<()> {
+    pub(in crate::admin::reshard) fn account_for_broken(&mut self, it: &Move) -> Result<()> {
         let Some(batches) = self.guard.broken.get(&it.slot).filter(|all| !all.is_empty()).cloned() else {
             return Ok(());
         };

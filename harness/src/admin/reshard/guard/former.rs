@@ -2,7 +2,6 @@
 //! with an open import (`docs/findings/old-target-returns`), and any node with an epoch that nobody has heard of.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::time::Instant;
 
 use slotproof_model::recipe::{SlotMove, Wait};
@@ -13,6 +12,7 @@ use crate::admin::manager::Move;
 use crate::admin::reshard::confirm::RETRY_PAUSE;
 use crate::admin::reshard::waits::pause;
 use crate::admin::reshard::{Observer, Operator};
+use crate::admin::{Result, failed};
 
 /// The wait for a former target, in node timeouts.
 const TIMEOUTS: u32 = 3;
@@ -41,7 +41,7 @@ impl Operator {
     }
 
     /// Reads what earlier runs have saved about this cluster. `view` is that of the target.
-    pub(super) fn recall_claims(&mut self, it: &Move, view: &Saved) -> io::Result<()> {
+    pub(super) fn recall_claims(&mut self, it: &Move, view: &Saved) -> Result<()> {
         if self.guard.recalled.is_some() {
             return Ok(());
         }
@@ -118,7 +118,7 @@ impl Operator {
         former: NodeId,
         it: &Move,
         observer: Observer<'_>,
-    ) -> io::Result<()> {
+    ) -> Result<()> {
         let (begun, gives_up) = (Instant::now(), self.guard.gives_up_absent);
         let target = self.master(&it.to)?;
         let limit = target.node_timeout_or_usual().saturating_mul(TIMEOUTS);
@@ -141,7 +141,7 @@ impl Operator {
                     }
                     false => "no further slot moves. Delete the nodes.conf of that node, and",
                 };
-                return Err(io::Error::other(format!("{risk}. So {advice} run {removal}")));
+                return Err(failed(format!("{risk}. So {advice} run {removal}")));
             }
             pause(it, observer, RETRY_PAUSE)?;
         }

@@ -16,6 +16,7 @@ use crate::admin::client::Peer;
 use crate::admin::manager::Move;
 use crate::admin::reshard::{Observer, Operator};
 use crate::admin::resp::Value;
+use crate::admin::{Result, failed};
 
 /// A batch of keys in a file.
 #[derive(Debug)]
@@ -27,7 +28,7 @@ pub(crate) struct Kept {
 impl Kept {
     /// Returns the kept journals of all clusters, and the other ones that cannot be read or whose shard has no master.
     /// The latest comes first, so that its value of a key wins.
-    pub(crate) fn all(is_master: &dyn Fn(&NodeId) -> bool) -> Vec<io::Result<Self>> {
+    pub(crate) fn all(is_master: &dyn Fn(&NodeId) -> bool) -> Vec<Result<Self>> {
         let is_orphan = |it: Journal| !it.is_departure() && !it.shard.iter().any(is_master);
         let mut paths = files(KEPT);
         paths.extend(saved().into_iter().filter(|path| Journal::load(path).ok().is_none_or(is_orphan)));
@@ -36,7 +37,7 @@ impl Kept {
         let load = |path: PathBuf| match Journal::load(&path) {
             Ok(journal) => Some(Ok(Self { path, journal })),
             Err(e) if e.kind() == io::ErrorKind::NotFound => None,
-            Err(e) => Some(Err(io::Error::other(format!("The journal {path:?} cannot be read: {e}")))),
+            Err(e) => Some(Err(failed(format!("The journal {path:?} cannot be read: {e}")))),
         };
         paths.into_iter().filter_map(load).collect()
     }
@@ -61,7 +62,7 @@ impl Kept {
         operator: &mut Operator,
         owner: NodeId,
         may_revive: bool,
-    ) -> io::Result<Vec<&[u8]>> {
+    ) -> Result<Vec<&[u8]>> {
         let it = Move { slot: self.slot(), from: owner, to: owner };
         let observer = &mut |_: &Move, _| ControlFlow::Continue(());
         let compare = |master: &mut Peer| self.compare(master, may_revive, &it, observer);
@@ -78,7 +79,7 @@ impl Kept {
         may_revive: bool,
         it: &Move,
         observer: Observer<'_>,
-    ) -> io::Result<Vec<&[u8]>> {
+    ) -> Result<Vec<&[u8]>> {
         let mut missing = Vec::new();
         for entry in &self.journal.entries {
             let is_at_owner = match ask_when_up(master, [b"PTTL", &entry.key], it, observer)? {
@@ -98,8 +99,9 @@ impl Kept {
 
     /// Renames the file, so that no later run brings back a key that is deleted from now on. The file
     /// stays, because it has the only old value of a key that a client has created again.
-    pub(crate) fn retire(&self) -> io::Result<PathBuf> {
+    pub(crate) fn retire(&self) -> Result<PathBuf> {
         let done = self.path.with_extension("done");
-        std::fs::rename(&self.path, &done).map(|()| done)
+        std::fs::rename(&self.path, &done)?;
+        Ok(done)
     }
 }

@@ -25,21 +25,18 @@ use slotproof_model::recipe::SlotMove;
 use slotproof_model::recipe::broken::BrokenBatch;
 use slotproof_model::{NodeId, Rules, SavedNode, Slot};
 
-use super::confirm::is_unconfirmed;
-use super::waits::is_stop;
 use super::{MAX_REPLACED, Observer, Operator};
 use crate::admin::client::info::Info;
 use crate::admin::client::{Access, Peer};
 use crate::admin::manager::Move;
 use crate::admin::observe::Reading;
 use crate::admin::resp::Value;
+use crate::admin::{Error, Result};
 pub(crate) use claim::Claim;
 use journal::Journal;
 pub(crate) use journal::has_saved_journals;
 pub(crate) use kept::Kept;
 
-/// The kind of error for a move that stops before a batch, because the journal could not keep it.
-pub(super) const NO_JOURNAL: io::ErrorKind = io::ErrorKind::Unsupported;
 /// The time limit for the reply of a node that is only watched.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -136,7 +133,7 @@ impl Guard {
         self.departed = Default::default();
     }
 
-    fn watch(&mut self, node: &SavedNode, access: &Access) -> io::Result<&mut Peer> {
+    fn watch(&mut self, node: &SavedNode, access: &Access) -> Result<&mut Peer> {
         Ok(match self.watched.entry(node.id) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(new) => new.insert(connect(node, access)?),
@@ -150,7 +147,7 @@ impl Guard {
     }
 }
 
-fn connect(node: &SavedNode, access: &Access) -> io::Result<Peer> {
+fn connect(node: &SavedNode, access: &Access) -> Result<Peer> {
     let access = Access { patience: access.patience.min(REPLY_TIMEOUT), ..access.clone() };
     Peer::open(&node.address.ip, node.address.port, &access)
 }
@@ -160,7 +157,7 @@ impl Operator {
     ///
     /// # Errors
     /// When a master does not answer.
-    pub(crate) fn guards(&mut self, it: &Move) -> io::Result<bool> {
+    pub(crate) fn guards(&mut self, it: &Move) -> Result<bool> {
         for id in [it.from, it.to] {
             if !self.guard.unmodified.contains_key(&id) {
                 let master = self.master(&id)?;
@@ -209,7 +206,7 @@ impl Operator {
     }
 
     /// Returns the recipe for the present masters of a move, without other masters.
-    pub(super) fn recipe(&mut self, it: &Move) -> io::Result<SlotMove> {
+    pub(super) fn recipe(&mut self, it: &Move) -> Result<SlotMove> {
         let mut recipe = SlotMove::new(it.from, it.to);
         if !self.guards(it)? {
             (self.guard.replicas, self.guard.source) = Default::default();
@@ -236,11 +233,13 @@ impl Operator {
     ///
     /// # Errors
     /// When the nodes do not agree, a replica lags, a right is missing, or the observer stops the operator.
-    pub(super) fn prepare(&mut self, it: &Move, observer: Observer<'_>) -> io::Result<()> {
+    pub(super) fn prepare(&mut self, it: &Move, observer: Observer<'_>) -> Result<()> {
         for _ in 1..MAX_REPLACED {
             let now = self.as_it_is_now(it);
             let Err(e) = self.prepare_once(&now, observer) else { return Ok(()) };
-            if is_stop(&e) || is_unconfirmed(&e) || !self.finds_replacement_after(&e, &now, observer)? {
+            if matches!(e, Error::Interrupted(_) | Error::Unconfirmed(_))
+                || !self.finds_replacement_after(&e, &now, observer)?
+            {
                 return Err(e);
             }
             self.checked.targets_were_empty = false;
@@ -248,7 +247,7 @@ impl Operator {
         self.prepare_once(&self.as_it_is_now(it), observer)
     }
 
-    fn prepare_once(&mut self, it: &Move, observer: Observer<'_>) -> io::Result<()> {
+    fn prepare_once(&mut self, it: &Move, observer: Observer<'_>) -> Result<()> {
         let goes_on =
             self.guard.unsettled.as_ref().is_some_and(|last| (last.from, last.to) == (it.from, it.to));
         if !goes_on {
@@ -266,7 +265,7 @@ impl Operator {
     }
 
     /// `goes_on` says that the last slot has moved between the same masters.
-    fn wait_before_slot(&mut self, it: &Move, goes_on: bool, observer: Observer<'_>) -> io::Result<()> {
+    fn wait_before_slot(&mut self, it: &Move, goes_on: bool, observer: Observer<'_>) -> Result<()> {
         if goes_on {
             self.refuse_restarted(&[it.from, it.to])?;
         }
@@ -288,11 +287,11 @@ impl Operator {
     }
 
     /// Passes the barrier after the last guarded move.
-    pub(super) fn conclude(&mut self, observer: Observer<'_>) -> io::Result<()> {
+    pub(super) fn conclude(&mut self, observer: Observer<'_>) -> Result<()> {
         self.guard.unsettled.take().map_or(Ok(()), |last| self.wait_for_agreement(&last, false, observer))
     }
 
-    fn is_open(&mut self, it: &Move) -> io::Result<bool> {
+    fn is_open(&mut self, it: &Move) -> Result<bool> {
         let slot = Slot::new(it.slot);
         Ok(self.master(&it.from)?.view()?.saved.migrating.contains_key(&slot)
             || self.master(&it.to)?.view()?.saved.importing.contains_key(&slot))

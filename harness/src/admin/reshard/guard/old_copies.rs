@@ -3,7 +3,6 @@
 //! The open slot is finished in larger batches. Then a journal without keys notes where the slot has left the
 //! stream of the source, so that `fix` does not take the copies of a successor for the only ones.
 
-use std::io;
 use std::time::Duration;
 
 use slotproof_model::recipe::Fate;
@@ -12,9 +11,8 @@ use slotproof_model::{NodeId, SavedNode};
 use super::journal::{Journal, saved};
 use super::replicas::{Position, live};
 use crate::admin::manager::Move;
-use crate::admin::reshard::confirm::is_unconfirmed;
-use crate::admin::reshard::waits::is_stop;
 use crate::admin::reshard::{Observer, Operator};
+use crate::admin::{Error, Result};
 
 const HURRIED_BATCH: usize = 200;
 /// An older note is ignored, because other programs may have moved the slot since.
@@ -43,7 +41,7 @@ impl Operator {
     }
 
     /// Notes the position of the source after a batch, and whether its replicas have the batch before it.
-    pub(in crate::admin::reshard) fn watch_source(&mut self, it: &Move, batch: &[Vec<u8>]) -> io::Result<()> {
+    pub(in crate::admin::reshard) fn watch_source(&mut self, it: &Move, batch: &[Vec<u8>]) -> Result<()> {
         let replicas = self.guard.source.replicas.clone();
         if replicas.is_empty() {
             return Ok(());
@@ -76,7 +74,7 @@ impl Operator {
         it: &Move,
         has_failed: bool,
         observer: Observer<'_>,
-    ) -> io::Result<()> {
+    ) -> Result<()> {
         let Some(&source) = self.guard.departure.as_ref().and_then(|note| note.shard.first()) else {
             return Ok(());
         };
@@ -95,11 +93,15 @@ impl Operator {
             self.save_journal();
         }
         self.guard.departure = None;
-        waited.filter(|it| it.as_ref().is_err_and(|e| is_stop(e) || is_unconfirmed(e))).unwrap_or(Ok(()))
+        waited
+            .filter(|it| {
+                it.as_ref().is_err_and(|e| matches!(e, Error::Interrupted(_) | Error::Unconfirmed(_)))
+            })
+            .unwrap_or(Ok(()))
     }
 
     /// Whether the sender has these keys only because it has missed that they have moved.
-    pub(in crate::admin::reshard) fn has_old_copies(&mut self, it: &Move) -> io::Result<bool> {
+    pub(in crate::admin::reshard) fn has_old_copies(&mut self, it: &Move) -> Result<bool> {
         let is_about =
             |note: &Journal| note.is_departure() && note.slot == it.slot && note.shard.contains(&it.from);
         for note in saved().iter().flat_map(|path| Journal::load(path)).filter(is_about).filter(is_recent) {
@@ -111,7 +113,7 @@ impl Operator {
     }
 
     /// Deletes a note if no node of its shard can have old copies any more.
-    pub(super) fn drop_if_obsolete(&mut self, mut note: Journal, master: NodeId) -> io::Result<()> {
+    pub(super) fn drop_if_obsolete(&mut self, mut note: Journal, master: NodeId) -> Result<()> {
         let peer = self.master(&master)?;
         let mut now = Position::of_master(peer)?;
         let is_obsolete = match note.fate(&now) {
@@ -123,7 +125,7 @@ impl Operator {
             }
             _ => true,
         };
-        if is_obsolete || !is_recent(&note) { note.clear() } else { Ok(()) }
+        if is_obsolete || !is_recent(&note) { Ok(note.clear()?) } else { Ok(()) }
     }
 
     fn have_reached(&mut self, replicas: &[SavedNode], end: &Position) -> bool {

@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use slotproof_model::key_slot;
 
-use super::NO_JOURNAL;
 use super::batch::entry;
 use super::journal::Entry;
-use crate::admin::client::{CLOSED, Peer, short};
+use crate::admin::client::{Peer, short};
 use crate::admin::manager::Move;
 use crate::admin::observe::Size;
 use crate::admin::reshard::Operator;
 use crate::admin::resp::{MAX_BULK, Value};
+use crate::admin::{Error, Result};
 
 /// The limit at a source that has none of its own, in bytes.
 const OWN_LIMIT: u64 = MAX_BULK as u64;
@@ -39,7 +39,7 @@ pub(super) struct ReplyLimits {
 }
 
 impl Peer {
-    fn reply_limits(&mut self) -> io::Result<ReplyLimits> {
+    fn reply_limits(&mut self) -> Result<ReplyLimits> {
         let of_client = self.directive("client-output-buffer-limit")?.and_then(|it| limit_of_normal(&it));
         let number = |text: &str| text.parse::<u64>().unwrap_or(0);
         let shared = self.directive("maxmemory-clients")?.unwrap_or_default();
@@ -53,7 +53,7 @@ impl Peer {
     }
 
     /// Reads the values of these keys. Returns `None` if they do not arrive in one reply.
-    fn read_values(&mut self, keys: &[Vec<u8>], limits: ReplyLimits) -> io::Result<Option<Vec<Entry>>> {
+    fn read_values(&mut self, keys: &[Vec<u8>], limits: ReplyLimits) -> Result<Option<Vec<Entry>>> {
         let each = |command: &'static str| keys.iter().map(move |key| vec![command.as_bytes(), key]);
         let reads = Vec::from_iter(["DUMP", "PTTL", "PTTL"].into_iter().flat_map(each));
         let transaction = [&[vec![&b"MULTI"[..]]], &reads[..], &[vec![&b"EXEC"[..]]]].concat();
@@ -74,7 +74,9 @@ impl Peer {
             }
             Err(error) => error,
         };
-        if ![CLOSED, io::ErrorKind::FileTooLarge].contains(&error.kind()) || self.run_id()? != process {
+        if !matches!(error, Error::Closed(_) | Error::Io(_, io::ErrorKind::FileTooLarge))
+            || self.run_id()? != process
+        {
             self.disconnect();
             return Err(error);
         }
@@ -86,7 +88,7 @@ impl Peer {
     ///
     /// # Errors
     /// When the node does not answer.
-    pub(crate) fn find_oversized(&mut self, keys: &[Vec<u8>]) -> io::Result<Option<String>> {
+    pub(crate) fn find_oversized(&mut self, keys: &[Vec<u8>]) -> Result<Option<String>> {
         if keys.is_empty() {
             return Ok(None);
         }
@@ -130,7 +132,7 @@ impl Operator {
         it: &Move,
         keys: &[Vec<u8>],
         time: Duration,
-    ) -> io::Result<Option<Vec<Entry>>> {
+    ) -> Result<Option<Vec<Entry>>> {
         if !self.guard.reply_limits.contains_key(&it.from) {
             let limits = self.master(&it.from)?.reply_limits()?;
             self.guard.reply_limits.insert(it.from, limits);
@@ -140,22 +142,20 @@ impl Operator {
         let mut read = || source.slowly(time, |source| source.read_values(keys, limits));
         match (read()?, keys) {
             // The connection may have been closed for another reason.
-            (None, [key]) => {
-                read()?.map(Some).ok_or_else(|| io::Error::new(NO_JOURNAL, source.why_oversized(key)))
-            }
+            (None, [key]) => read()?.map(Some).ok_or_else(|| Error::NoJournal(source.why_oversized(key))),
             (entries, _) => Ok(entries),
         }
     }
 
     /// Keeps a slot closed if it has such a value among the large keys that the plan has not seen.
-    pub(super) fn refuse_oversized(&mut self, it: &Move) -> io::Result<()> {
+    pub(super) fn refuse_oversized(&mut self, it: &Move) -> Result<()> {
         if !self.checked.is_sample || self.guard.replicas.is_empty() {
             return Ok(());
         }
         let is_of_slot = |key: &&Vec<u8>| u16::from(key_slot(key)) == it.slot;
         let large = Vec::from_iter(self.checked.large_keys.lock().iter().filter(is_of_slot).cloned());
         let found = self.master(&it.from)?.find_oversized(&large)?;
-        found.map_or(Ok(()), |why| Err(io::Error::new(NO_JOURNAL, why)))
+        found.map_or(Ok(()), |why| Err(Error::NoJournal(why)))
     }
 }
 

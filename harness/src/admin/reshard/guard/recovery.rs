@@ -1,6 +1,5 @@
 //! Empties the journal: it waits for the replicas of the target, and gives a missed batch to its successor.
 
-use std::io;
 use std::ops::ControlFlow;
 
 use slotproof_model::recipe::{Fate, Stage};
@@ -10,10 +9,11 @@ use super::journal::{Entry, Journal, directory, now_ms, saved};
 use super::replicas::{LATE, Position};
 use crate::admin::client::Peer;
 use crate::admin::manager::Move;
-use crate::admin::reshard::confirm::{RETRY_PAUSE, Retries, is_unconfirmed, lacks_replica};
+use crate::admin::reshard::confirm::{RETRY_PAUSE, Retries, lacks_replica};
 use crate::admin::reshard::waits::pause;
 use crate::admin::reshard::{Observer, Operator};
 use crate::admin::resp::Value;
+use crate::admin::{Error, Result};
 
 impl Journal {
     pub(super) fn fate(&self, master: &Position) -> Fate {
@@ -28,7 +28,7 @@ impl Operator {
         &mut self,
         it: &Move,
         observer: Observer<'_>,
-    ) -> io::Result<()> {
+    ) -> Result<()> {
         if self.guard.journal.as_ref().is_none_or(|journal| journal.entries.is_empty()) {
             return Ok(());
         }
@@ -50,7 +50,7 @@ impl Operator {
         self.refuse_restarted(&[it.to])?;
         self.guard.journal.as_mut().map_or(Ok(()), |journal| {
             journal.history = end.history;
-            journal.clear()
+            Ok(journal.clear()?)
         })
     }
 
@@ -59,7 +59,7 @@ impl Operator {
         &mut self,
         it: &Move,
         observer: Observer<'_>,
-    ) -> io::Result<()> {
+    ) -> Result<()> {
         self.empty_journal(it, observer).map(|()| self.guard.journal = None)?;
         let early = self.guard.early.take().filter(|early| early.slot == it.slot);
         early.map_or(Ok(()), |early| self.settle_early(early, it, observer))
@@ -68,12 +68,12 @@ impl Operator {
     /// Deletes an early file when the replicas of the target have all that may have left. If the target has
     /// restarted or was replaced, the file is kept. Only the user may restore its keys, because they may never
     /// have left, and clients may have changed them since they were read.
-    fn settle_early(&mut self, mut early: Journal, it: &Move, observer: Observer<'_>) -> io::Result<()> {
+    fn settle_early(&mut self, mut early: Journal, it: &Move, observer: Observer<'_>) -> Result<()> {
         if early.fate(&Position::of_master(self.master(&it.to)?)?) != Fate::Received {
-            return early.keep(&directory()?);
+            return Ok(early.keep(&directory()?)?);
         }
         self.wait_for_all_replicas(it.to, it, observer)?;
-        early.clear()
+        Ok(early.clear()?)
     }
 
     /// Restores the keys if the target has missed them. Returns a position of the target behind them.
@@ -83,7 +83,7 @@ impl Operator {
         mut now: Position,
         it: &Move,
         observer: Observer<'_>,
-    ) -> io::Result<Position> {
+    ) -> Result<Position> {
         let shard = self.target_shard(it);
         let is_same_node = journal.shard.first() == Some(&it.to);
         let is_intact = is_same_node && self.guard.has_survived_restart(&it.to);
@@ -133,7 +133,7 @@ impl Operator {
     ///
     /// # Errors
     /// When a master refuses a step, or a replica lags. The file stays then.
-    pub(crate) fn resume_journals(&mut self, may_lag: bool) -> io::Result<bool> {
+    pub(crate) fn resume_journals(&mut self, may_lag: bool) -> Result<bool> {
         let mut has_resumed = false;
         for path in saved() {
             // `Kept::all` reports a file that cannot be read.
@@ -144,14 +144,14 @@ impl Operator {
             } else if journal.is_early() {
                 let it = Move { slot: journal.slot, from: to, to };
                 match self.settle_early(journal, &it, &mut |_, _| ControlFlow::Continue(())) {
-                    Err(e) if may_lag && is_unconfirmed(&e) => {}
+                    Err(Error::Unconfirmed(_)) if may_lag => {}
                     other => other?,
                 }
             } else if let Some(from) = self.source_of(&journal)? {
                 let it = Move { slot: journal.slot, from, to };
                 (self.guard.journal, has_resumed) = (Some(journal), true);
                 match self.reopen(&it) {
-                    Err(e) if may_lag && is_unconfirmed(&e) => self.guard.journal = None,
+                    Err(Error::Unconfirmed(_)) if may_lag => self.guard.journal = None,
                     other => other?,
                 }
             } else if journal.fate(&Position::of_master(self.master(&to)?)?) == Fate::Received {
@@ -165,7 +165,7 @@ impl Operator {
     }
 
     /// Returns the master that still migrates the slot of a journal to its shard.
-    fn source_of(&mut self, journal: &Journal) -> io::Result<Option<NodeId>> {
+    fn source_of(&mut self, journal: &Journal) -> Result<Option<NodeId>> {
         for (id, master) in &mut self.masters {
             let migrating = master.view()?.saved.migrating;
             if migrating.get(&Slot::new(journal.slot)).is_some_and(|to| journal.shard.contains(to)) {
@@ -175,7 +175,7 @@ impl Operator {
         Ok(None)
     }
 
-    fn reopen(&mut self, it: &Move) -> io::Result<()> {
+    fn reopen(&mut self, it: &Move) -> Result<()> {
         let (recipe, group) = (self.recipe(it)?, std::slice::from_ref(it));
         let observer = &mut |_: &Move, _| ControlFlow::Continue(());
         recipe.introductions().into_iter().try_for_each(|wait| self.wait(it, wait, observer))?;
@@ -191,7 +191,7 @@ impl Operator {
 }
 
 /// Like [`restore`], in one pipeline. Until a key is back, a client can create it again without its value.
-fn restore_all(master: &mut Peer, entries: &[Entry], it: &Move, observer: Observer<'_>) -> io::Result<()> {
+fn restore_all(master: &mut Peer, entries: &[Entry], it: &Move, observer: Observer<'_>) -> Result<()> {
     let living = Vec::from_iter(entries.iter().filter_map(|entry| Some((entry, life(entry)?))));
     let requests = living.iter().flat_map(|(entry, life)| {
         [vec![&b"ASKING"[..]], vec![b"RESTORE", &entry.key, life.as_bytes(), &entry.payload]]
@@ -215,7 +215,7 @@ fn life(entry: &Entry) -> Option<String> {
 }
 
 /// Restores a key unless it has expired, or the master has it.
-pub(super) fn restore(master: &mut Peer, entry: &Entry, it: &Move, observer: Observer<'_>) -> io::Result<()> {
+pub(super) fn restore(master: &mut Peer, entry: &Entry, it: &Move, observer: Observer<'_>) -> Result<()> {
     let mut retries = Retries::default();
     loop {
         let Some(life) = life(entry) else { return Ok(()) };

@@ -1,12 +1,12 @@
 //! Waits for the replicas of a master. They are asked directly: WAIT covers only the writes of its own
 //! connection, and does not say which replica has them.
 
-use std::io;
 use std::time::{Duration, Instant};
 
 use slotproof_model::recipe::is_replicated;
 use slotproof_model::{Flags, NodeId, Saved, SavedNode, Slot};
 
+use crate::admin::Result;
 use crate::admin::client::Peer;
 use crate::admin::manager::Move;
 use crate::admin::observe::Reading;
@@ -28,7 +28,7 @@ pub(super) struct Position {
 }
 
 impl Position {
-    pub(super) fn read(node: &mut Peer) -> io::Result<Self> {
+    pub(super) fn read(node: &mut Peer) -> Result<Self> {
         let info = Reading::take_sections(node, &["replication"])?.required(node)?;
         let is_master = info.is_master() == Some(true);
         let offset = info.number(if is_master { "master_repl_offset" } else { "slave_repl_offset" });
@@ -40,13 +40,13 @@ impl Position {
         Ok(Self { history: history.into(), offset, former, is_master })
     }
 
-    pub(super) fn is_reached_by(&self, replica: &mut Peer) -> io::Result<bool> {
+    pub(super) fn is_reached_by(&self, replica: &mut Peer) -> Result<bool> {
         Self::read(replica).map(|now| now.history == self.history && now.offset >= self.offset)
     }
 
     /// # Errors
     /// Also when the node has become a replica.
-    pub(super) fn of_master(node: &mut Peer) -> io::Result<Self> {
+    pub(super) fn of_master(node: &mut Peer) -> Result<Self> {
         let found = Some(Self::read(node)?).filter(|it| it.is_master);
         found.ok_or_else(|| node.wrong("INFO replication", &"it is no longer a master"))
     }
@@ -65,7 +65,7 @@ impl Operator {
         master: NodeId,
         it: &Move,
         observer: Observer<'_>,
-    ) -> io::Result<()> {
+    ) -> Result<()> {
         let replicas = live(&self.master(&master)?.view()?.saved.nodes, master);
         if replicas.is_empty() {
             return Ok(());
@@ -80,7 +80,7 @@ impl Operator {
         shard: (NodeId, &[SavedNode]),
         it: &Move,
         observer: Observer<'_>,
-    ) -> io::Result<()> {
+    ) -> Result<()> {
         let has_it = |replica: &mut Peer| end.is_reached_by(replica);
         self.poll(shard, !shard.1.is_empty(), ("its writes", &has_it), it, observer)
     }
@@ -91,7 +91,7 @@ impl Operator {
         (by, owner): (NodeId, NodeId),
         it: &Move,
         observer: Observer<'_>,
-    ) -> io::Result<()> {
+    ) -> Result<()> {
         let claim = |view: &Saved| {
             let owns = |node: &&SavedNode| node.id == owner && node.slots.contains(Slot::new(it.slot));
             view.nodes.iter().find(owns).map(|node| node.config_epoch)
@@ -111,7 +111,7 @@ impl Operator {
         (what, has_it): (&str, Question<'_>),
         it: &Move,
         observer: Observer<'_>,
-    ) -> io::Result<()> {
+    ) -> Result<()> {
         let (begun, mut retries) = (Instant::now(), Retries::default());
         // Whether each replica has failed, and whether it has confirmed.
         let mut states = vec![(false, false); replicas.len()];
@@ -153,4 +153,4 @@ impl Operator {
     }
 }
 
-type Question<'a> = &'a dyn Fn(&mut Peer) -> io::Result<bool>;
+type Question<'a> = &'a dyn Fn(&mut Peer) -> Result<bool>;

@@ -2,7 +2,6 @@
 //! slots do not show that, so the `run_id` is compared.
 
 use std::collections::BTreeSet;
-use std::io;
 
 use slotproof_model::NodeId;
 use slotproof_model::recipe::restart::may_go_on;
@@ -13,6 +12,7 @@ use crate::admin::manager::Move;
 use crate::admin::observe::Reading;
 use crate::admin::reshard::Operator;
 use crate::admin::reshard::follow::slots_of;
+use crate::admin::{Result, failed};
 
 /// The process of a master, and what depends on its memory.
 #[derive(Debug, Default)]
@@ -27,7 +27,7 @@ pub(super) struct Process {
 }
 
 impl Process {
-    pub(super) fn read(master: &mut Peer, reading: &Reading) -> io::Result<Option<Self>> {
+    pub(super) fn read(master: &mut Peer, reading: &Reading) -> Result<Option<Self>> {
         let Some(run_id) = reading.field("run_id") else { return Ok(None) };
         Ok(Some(Self { run_id: run_id.into(), is_durable: reading.is_durable(master)?, ..Self::default() }))
     }
@@ -70,7 +70,7 @@ impl Guard {
 impl Operator {
     /// Fails if one of these masters has restarted and may have lost writes. Each later call fails
     /// too, so a repeated step cannot pass.
-    pub(in crate::admin::reshard) fn refuse_restarted(&mut self, masters: &[NodeId]) -> io::Result<()> {
+    pub(in crate::admin::reshard) fn refuse_restarted(&mut self, masters: &[NodeId]) -> Result<()> {
         for id in masters {
             let Some((before, master)) = self.guard.processes.get_mut(id).zip(self.masters.get_mut(id))
             else {
@@ -92,7 +92,7 @@ impl Operator {
                 text +=
                     &format!(". {file:?} has a copy of the last batch, which slotproof cluster fix reads");
             }
-            return Err(io::Error::other(text));
+            return Err(failed(text));
         }
         Ok(())
     }

@@ -2,7 +2,6 @@
 //! write to them. Equal values would not prove that there was none.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::time::Instant;
 
 use slotproof_model::recipe::{Fate, OldCopies};
@@ -14,9 +13,10 @@ use crate::admin::client::{Access, Peer};
 use crate::admin::manager::Move;
 use crate::admin::reshard::confirm::RETRY_PAUSE;
 use crate::admin::reshard::keys::DOWN_LIMIT;
-use crate::admin::reshard::waits::{is_stop, pause};
+use crate::admin::reshard::waits::pause;
 use crate::admin::reshard::{Observer, Operator};
 use crate::admin::resp::Value;
+use crate::admin::{Error, Result, failed};
 
 /// What is known about the keys that have left the source of the open slot. It is never saved, because only an
 /// open connection hears of all writes.
@@ -77,7 +77,7 @@ impl Operator {
         &mut self,
         it: &Move,
         observer: Observer<'_>,
-    ) -> io::Result<()> {
+    ) -> Result<()> {
         let all = std::mem::take(&mut self.guard.departed.trackers).into_iter();
         let trackers: BTreeMap<_, _>;
         (trackers, self.guard.departed.trackers) = all.partition(|((node, _), _)| *node == it.from);
@@ -98,18 +98,16 @@ impl Operator {
         }
         let mut deleted = Ok(0);
         for ((_, database), tracker) in trackers {
-            let delete = |target: &mut Peer| {
-                tracker.map_err(io::Error::other)?.delete_all((target, fate), it, observer)
-            };
+            let delete =
+                |target: &mut Peer| tracker.map_err(failed)?.delete_all((target, fate), it, observer);
             match self.master(&it.to)?.in_database(database, delete) {
-                Err(e) if is_stop(&e) => return Err(e),
+                Err(e @ Error::Interrupted(_)) => return Err(e),
                 ended => deleted = deleted.and_then(|sum| Ok(sum + ended?)),
             }
         }
         // The report of a write does not name its database, so a copy may have stayed because of another key.
         if deleted.is_ok() && !self.further_databases(&it.from)?.is_empty() {
-            deleted =
-                Err(io::Error::other("a write to a key of the same name in another database keeps a copy"));
+            deleted = Err(failed("a write to a key of the same name in another database keeps a copy"));
         }
         let (source, slot) = (self.master(&it.from)?.address(), it.slot);
         let harm = match deleted {
@@ -127,7 +125,7 @@ impl Operator {
 }
 
 impl Tracker {
-    fn open(node: &SavedNode, database: u32, access: &Access) -> io::Result<Self> {
+    fn open(node: &SavedNode, database: u32, access: &Access) -> Result<Self> {
         let (mut reader, mut listener) = (connect(node, access)?, connect(node, access)?);
         let id = listener.count(&["CLIENT", "ID"])?.to_string();
         listener.call(&["SUBSCRIBE", "__redis__:invalidate"])?.ok()?;
@@ -137,7 +135,7 @@ impl Tracker {
         Ok(Self { reader, listener, copies: OldCopies::default() })
     }
 
-    fn add(&mut self, keys: &[Vec<u8>], history: &str) -> io::Result<()> {
+    fn add(&mut self, keys: &[Vec<u8>], history: &str) -> Result<()> {
         if self.copies.is_full() {
             return Ok(());
         }
@@ -155,7 +153,7 @@ impl Tracker {
     }
 
     /// Takes note of all writes so far. Their reports come before the reply to PING.
-    fn read_reports(&mut self) -> io::Result<()> {
+    fn read_reports(&mut self) -> Result<()> {
         let mut message = self.listener.call(&["PING"])?;
         loop {
             let Value::Array(parts) = &message else {
@@ -176,7 +174,7 @@ impl Tracker {
         (target, fate): (&mut Peer, Fate),
         it: &Move,
         observer: Observer<'_>,
-    ) -> io::Result<usize> {
+    ) -> Result<usize> {
         self.read_reports()?;
         let keys = Vec::from_iter(self.copies.keys().map(<[u8]>::to_vec));
         for key in &keys {
@@ -197,7 +195,7 @@ impl Tracker {
             self.reader.command(&["MULTI"])?;
             if self.copies.deletes(key, fate) {
                 match self.reader.call(&[&b"DEL"[..], key])? {
-                    Value::Error(e) if !e.starts_with("ASK ") => return Err(io::Error::other(e)),
+                    Value::Error(e) if !e.starts_with("ASK ") => return Err(failed(e)),
                     _ => {}
                 }
             }
@@ -205,8 +203,8 @@ impl Tracker {
         }
         self.read_reports()?;
         match (self.copies.is_full(), self.copies.keys().next()) {
-            (true, _) => Err(io::Error::other("there were too many keys to track")),
-            (_, Some(_)) => Err(io::Error::other("it is not certain that the target serves them")),
+            (true, _) => Err(failed("there were too many keys to track")),
+            (_, Some(_)) => Err(failed("it is not certain that the target serves them")),
             _ => Ok(deleted),
         }
     }
@@ -218,7 +216,7 @@ pub(super) fn ask_when_up(
     words: [&[u8]; 2],
     it: &Move,
     observer: Observer<'_>,
-) -> io::Result<Value> {
+) -> Result<Value> {
     let until = Instant::now() + DOWN_LIMIT;
     loop {
         match node.call_asking(&words)? {
