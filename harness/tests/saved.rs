@@ -133,7 +133,7 @@ fn a_damaged_or_ambiguous_text_is_refused_with_its_line() {
 #[test]
 fn an_audit_reports_only_what_the_views_show() -> io::Result<()> {
     let found = |text: String| -> io::Result<Vec<String>> {
-        let findings = audit_saved(&read(&text)?)?.report.findings;
+        let findings = audit_saved(&read(&text)?)?.findings;
         Ok(findings
             .iter()
             .flat_map(|it| it.details.iter().map(|case| format!("{}: {}", it.kind, case.text)))
@@ -283,12 +283,12 @@ fn views_show_wrong_addresses() -> io::Result<()> {
         (view(0).replace("127.0.0.1:", "127.0.0.9:") + &others, "127.0.0.9:7000 in its own view"),
         (view(0).replace("127.0.0.5:", "127.0.0.1:"), "both have the address 127.0.0.1:7000"),
     ] {
-        let report = audit_saved(&read(&text)?)?.report;
+        let report = audit_saved(&read(&text)?)?;
         assert_eq!(Vec::from_iter(report.findings.iter().map(|it| it.kind)), ["unreachable-address"]);
         assert!(report.to_string().contains(found), "{report}");
     }
     // A node that has never been met does not know its address.
-    assert!(audit_saved(&read(&(view(0).replace("127.0.0.1:", ":") + &others))?)?.report.findings.is_empty());
+    assert!(audit_saved(&read(&(view(0).replace("127.0.0.1:", ":") + &others))?)?.findings.is_empty());
     Ok(())
 }
 

@@ -11,7 +11,7 @@ from pathlib import Path
 
 # The type that each command prints, and a file in `harness/src` that defines or imports it.
 OUTPUTS = {
-    "audit": ("Audit", "admin/audit/migrations.rs"),
+    "audit": ("Report", "admin/audit/report.rs"),
     "bench": ("Report", "lab/bench/mod.rs"),
     "bench --atomic": ("Report", "lab/bench/atomic.rs"),
     "bench --life-cycle": ("Report", "lab/bench/life.rs"),

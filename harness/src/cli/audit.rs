@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::Args;
 use slotproof::admin::Error;
-use slotproof::admin::audit::{Level, Severity, audit_saved, audit_with_migrations, kinds};
+use slotproof::admin::audit::{Level, Severity, audit, audit_saved, kinds};
 use slotproof::report::check::limits;
 
 use super::entry::{Files, Login};
@@ -53,7 +53,7 @@ pub(crate) fn run(args: &Audit) -> Exit {
     let audit = args.files.read_with(&args.entry).map_err(Error::from).and_then(|saved| match saved {
         Some(views) => audit_saved(&views),
         None if args.entry.len() > 2 => Err(Error::Failed("name one node: host:port, or host port".into())),
-        None => audit_with_migrations(&entry, &args.login.access(args.timeout.max(Duration::from_secs(1)))?),
+        None => audit(&entry, &args.login.access(args.timeout.max(Duration::from_secs(1)))?),
     });
     let mut audit = match audit {
         Ok(audit) => audit,
@@ -62,7 +62,7 @@ pub(crate) fn run(args: &Audit) -> Exit {
             return Exit::Mistake;
         }
     };
-    audit.report.findings.retain(|finding| !args.ignore.iter().any(|name| name == finding.kind));
+    audit.findings.retain(|finding| !args.ignore.iter().any(|name| name == finding.kind));
     match args.json {
         false if args.verbose => out::line(format_args!("{audit:#}")),
         false => out::line(&audit),
@@ -74,20 +74,17 @@ pub(crate) fn run(args: &Audit) -> Exit {
             }
         },
     }
-    let fails = audit.report.findings.iter().any(|finding| finding.severity() >= args.fail_on);
+    let fails = audit.findings.iter().any(|finding| finding.severity >= args.fail_on);
     if fails { Exit::Failure } else { Exit::Success }
 }
 
 /// Describes a kind of finding, for `slotproof explain`.
 pub(super) fn explain(name: &str) -> Option<String> {
-    let about = kinds().into_iter().find(|about| about.name.eq_ignore_ascii_case(name))?;
-    let level = if about.level == Level::Fault { "problem" } else { "risk" };
+    let about = kinds().iter().find(|about| about.name.eq_ignore_ascii_case(name))?;
+    let level = if about.severity.level() == Level::Fault { "problem" } else { "risk" };
     let mut text = format!(
         "{}, a {level} that slotproof audit reports with the severity {}\n\n{}\n\nTo do: {}.\n",
-        about.name,
-        about.severity(),
-        about.meaning,
-        about.remedy
+        about.name, about.severity, about.meaning, about.remedy
     );
     let related = [about.properties, about.hazards].concat();
     if !related.is_empty() {

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use slotproof::admin;
 use slotproof::admin::manager::{self, Console, NodeFilter, Rebalance, WayOn};
 use slotproof::admin::operate::{self, Create};
 use slotproof::admin::{Error, Result};
@@ -219,10 +220,10 @@ fn work(console: &mut dyn Console, args: &Cluster) -> Result<()> {
             operate::create(console, &wanted, &access)
         }
         Command::Check { at, search_multiple_owners } => {
-            manager::check(console, &at.address(), &access, *search_multiple_owners)
+            admin::audit::check(console, &at.address(), &access, *search_multiple_owners)
         }
         Command::Audit(_) => unreachable!("an audit has its own output, so `run` starts it"),
-        Command::Info { at } => manager::info(console, &at.address(), &access),
+        Command::Info { at } => admin::audit::info(console, &at.address(), &access),
         Command::AddNode { node, entry, role, .. } => {
             operate::add_node(console, &role.wanted(node, entry), &access)
         }

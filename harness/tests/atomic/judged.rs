@@ -3,7 +3,7 @@
 use std::io;
 use std::net::TcpListener;
 
-use slotproof::admin::audit::{Audit, MigrationStatus, audit_with_migrations};
+use slotproof::admin::audit::{MigrationStatus, Report, audit};
 use slotproof::admin::client::Access;
 
 use super::slotproof_says;
@@ -53,7 +53,7 @@ fn task(at: usize, state: &str, retries: u64) -> (usize, String) {
 }
 
 /// Audits three masters and a replica of the second one, which list these jobs.
-fn audited(server: &'static str, jobs: &[(usize, String)]) -> io::Result<Audit> {
+fn audited(server: &'static str, jobs: &[(usize, String)]) -> io::Result<Report> {
     let listeners = (0..4).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<io::Result<Vec<_>>>()?;
     let ports = listeners.iter().map(|l| Ok(l.local_addr()?.port())).collect::<io::Result<Vec<_>>>()?;
     let roles = [
@@ -78,7 +78,7 @@ fn audited(server: &'static str, jobs: &[(usize, String)]) -> io::Result<Audit> 
             _ => ":0\r\n".into(),
         });
     }
-    Ok(audit_with_migrations(&format!("127.0.0.1:{}", ports[0]), &Access::default())?)
+    Ok(audit(&format!("127.0.0.1:{}", ports[0]), &Access::default())?)
 }
 
 #[test]
@@ -124,7 +124,7 @@ fn jobs_are_judged_by_what_all_nodes_say() {
                     wanted.is_none_or(|(_, text)| audit.to_string().contains(text)),
                     "{wanted:?}: {audit}"
                 );
-                let kinds = audit.report.findings.iter().filter_map(|f| f.kind.strip_suffix("-migration"));
+                let kinds = audit.findings.iter().filter_map(|f| f.kind.strip_suffix("-migration"));
                 let alarms = found.iter().filter(|status| !matches!(status, Running | Cancelled));
                 assert!(kinds.eq(alarms.map(|status| format!("{status:?}").to_lowercase())), "{audit}");
             });

@@ -116,7 +116,7 @@ fn names(report: &Report) -> BTreeSet<&'static str> {
 }
 
 fn of_text(saved: &str) -> io::Result<BTreeSet<&'static str>> {
-    Ok(names(&audit_saved(&read(saved)?)?.report))
+    Ok(names(&audit_saved(&read(saved)?)?))
 }
 
 /// Returns the cluster when the live audit has this finding, and the views give all of its findings that views can show.

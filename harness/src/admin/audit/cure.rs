@@ -74,18 +74,8 @@ pub(crate) fn of_roles(roster: &Roster) -> Vec<Cure> {
     let better = Placement::new(&seats, roster.survey.silent_owners())
         .improve(&idle(roster), &Vec::from_iter(newcomers.iter().map(|it| it.id)));
     let added = better.replicas.into_iter().map(|(node, master)| Cure::AddReplica(node, master));
-    let raised = overrated(&roster.survey).into_iter().map(Cure::RaiseEpoch);
+    let raised = roster.survey.overrated().into_iter().map(Cure::RaiseEpoch);
     raised.chain(added).chain(better.groups.into_iter().map(Cure::Rearrange)).collect()
-}
-
-/// Returns the owners for which a peer has recorded a greater epoch than they have, as after two have
-/// swapped addresses. A silent node, or the replica of a suspected one, may get a newer claim, which
-/// a new epoch must not beat.
-pub(super) fn overrated(survey: &Survey) -> Vec<NodeId> {
-    let is_overrated =
-        |it: &&Member| survey.viewers().any(|v| v.seen(&it.id).is_some_and(|seen| seen.epoch > it.epoch));
-    let owners = survey.masters().filter(|it| survey.absent.is_empty() && !it.slots.is_empty());
-    owners.filter(|it| !survey.is_suspected(&it.id)).filter(is_overrated).map(|it| it.id).collect()
 }
 
 /// Whether the members do not suspect a silent node yet, or can still elect a replica in its place.

@@ -2,16 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::sync::Arc;
 
-use serde::{Serialize, Serializer};
+use serde::Serialize;
 
-use super::facts::AllFacts;
-use super::kind::{About, Kind, Level, kinds};
-use super::meanings;
-use super::remedy::Remedy;
-use super::severity::Severity;
-use crate::admin::Result;
+use super::{Migration, MigrationStatus};
+use crate::admin::findings::{Finding, Findings, Kind, Level, Remedy, Severity, Weight, meanings};
+use crate::admin::manager::jobs::called;
 use crate::admin::manager::shell::quote;
 use crate::admin::manager::{Event, EventKind, SavedViews, Survey, counted};
 use crate::report::check::property_in_words;
@@ -25,55 +21,17 @@ const MAX_BUGS: usize = 3;
 const STRANDED: &str = "This node has keys and knows no other node, as after the loss of its nodes.conf. Give \
     fix the addresses of all nodes of its cluster";
 
-/// One case of a finding.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Detail {
-    /// The description of the case, as a sentence without its full stop.
-    pub text: String,
-    /// The addresses of the nodes that are involved.
-    pub nodes: Vec<String>,
-    /// The slot.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub slot: Option<u16>,
-    /// The number of keys.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub keys: Option<usize>,
-    /// The names of some of these keys.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub examples: Vec<String>,
-    /// Hazards of this case, in addition to those of its kind.
+/// The findings of one kind.
+#[derive(Clone, Debug, Serialize)]
+pub struct Group {
     #[serde(skip)]
-    pub(super) hazards: Vec<&'static str>,
-    /// Cases share a remedy, because its command may name all nodes.
-    #[serde(skip)]
-    pub(super) remedy: Option<Arc<Remedy>>,
-}
-
-impl Detail {
-    /// Describes a finding in one line: by this case, the number of further ones, and its command.
-    pub(super) fn line(&self, kind: &str, further: usize) -> String {
-        let more = if further > 0 { format!(" (and {further} more)") } else { String::new() };
-        let run = self.command().map(|command| format!(" Run: {command}")).unwrap_or_default();
-        format!("{kind}: {}{more}.{run}", self.text)
-    }
-
-    fn command(&self) -> Option<&str> {
-        self.remedy.as_ref()?.command.as_deref()
-    }
-
-    /// A case that concerns these nodes.
-    pub(super) fn at(nodes: &[&str], text: String) -> Self {
-        Self { text, nodes: nodes.iter().map(ToString::to_string).collect(), ..Self::default() }
-    }
-}
-
-/// All cases of one kind.
-#[derive(Clone, Debug)]
-pub struct Finding {
+    pub(crate) reported: Kind,
     /// The name of its kind.
     pub kind: &'static str,
     /// How bad it is.
     pub level: Level,
+    /// How urgent the finding is.
+    pub severity: Severity,
     /// What it means.
     pub meaning: &'static str,
     /// The properties that it violates. `slotproof explain` describes them.
@@ -82,84 +40,12 @@ pub struct Finding {
     pub hazards: Vec<&'static str>,
     /// What to do.
     pub remedy: String,
+    /// The actions that remove the finding.
+    pub remedies: Vec<Remedy>,
     /// The number of cases.
     pub count: usize,
     /// The cases, of which at most 1000 are kept.
-    pub details: Vec<Detail>,
-}
-
-impl Finding {
-    /// Returns how urgent it is.
-    pub fn severity(&self) -> Severity {
-        Severity::of(self.kind, self.level)
-    }
-
-    /// Returns the different remedies of its cases.
-    pub(crate) fn remedies(&self) -> Vec<&Remedy> {
-        Vec::from_iter(BTreeSet::from_iter(self.details.iter().filter_map(|it| it.remedy.as_deref())))
-    }
-
-    /// Describes it in one line, with what to do.
-    pub(crate) fn brief(&self) -> Event {
-        let first = self.details.first().cloned().unwrap_or_default();
-        let advice =
-            if first.command().is_none() { format!(" To do: {}.", self.remedy) } else { String::new() };
-        let kind = if self.level == Level::Fault { EventKind::Fault } else { EventKind::Risk };
-        Event::new(kind, format!("{}{advice}", first.line(self.kind, self.count.saturating_sub(1))))
-    }
-
-    fn label(&self) -> &'static str {
-        match self.level {
-            Level::Fault => "PROBLEM",
-            Level::Risk => "RISK",
-        }
-    }
-}
-
-/// A finding in JSON. [`Finding`] is released, so it cannot get the severity as a field.
-#[derive(Serialize)]
-struct FindingFields<'a> {
-    kind: &'a str,
-    level: Level,
-    severity: Severity,
-    meaning: &'a str,
-    properties: &'a [&'static str],
-    hazards: &'a [&'static str],
-    remedy: &'a str,
-    remedies: Vec<Remedy>,
-    count: usize,
-    details: &'a [Detail],
-}
-
-impl Serialize for Finding {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let Self { kind, level, meaning, properties, hazards, remedy, count, details } = self;
-        let (level, severity, count) = (*level, self.severity(), *count);
-        let remedies = self.remedies().into_iter().cloned().collect();
-        FindingFields {
-            kind,
-            level,
-            severity,
-            meaning,
-            properties,
-            hazards,
-            remedy,
-            remedies,
-            count,
-            details,
-        }
-        .serialize(serializer)
-    }
-}
-
-/// Returns addresses as part of a sentence: at most five, and the number of the others.
-pub(super) fn listed(nodes: &[String]) -> String {
-    match nodes {
-        [] => String::new(),
-        [one] => one.clone(),
-        [first @ .., last] if first.len() < 5 => format!("{} and {last}", first.join(", ")),
-        _ => format!("{} and {} others", nodes[..5].join(", "), nodes.len() - 5),
-    }
+    pub details: Vec<Finding>,
 }
 
 /// The result of an audit.
@@ -176,74 +62,123 @@ pub struct Report {
     /// The number of keys at all masters that answered.
     pub keys: usize,
     /// The findings: faults first, then risks.
-    pub findings: Vec<Finding>,
-}
-
-/// The findings during an audit: for each kind the number of cases, and the first 1000 of them.
-#[derive(Debug, Default)]
-pub(super) struct Findings(BTreeMap<&'static str, (usize, Vec<Detail>)>);
-
-impl Findings {
-    pub(super) fn add(&mut self, kind: impl Into<About>, detail: Detail) {
-        let (count, details) = self.0.entry(kind.into().name).or_default();
-        *count += 1;
-        if details.len() < MAX_DETAILS {
-            details.push(detail);
-        }
-    }
+    pub findings: Vec<Group>,
+    /// The jobs that are under way, and those that have ended without success and still matter. The
+    /// newest 1000 are kept.
+    pub migrations: Vec<Migration>,
+    /// What could not be checked because a job is under way or a node does not show it, one sentence each.
+    pub not_checked: Vec<String>,
+    /// Those of these sentences whose cause is a refused request.
+    #[serde(skip)]
+    pub(crate) unanswered: Vec<String>,
+    /// What saved views cannot tell, such as the number of keys. It is empty for a live cluster.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub cannot_tell: Vec<String>,
 }
 
 impl Report {
-    pub(super) fn new(survey: &Survey, facts: &AllFacts, mut findings: Findings) -> Self {
-        let is_stranded =
-            survey.members.len() + survey.absent.len() == 1 && facts.values().any(|it| it.keys > Some(0));
-        let finding = |about: About| {
-            let (count, mut details) = findings.0.remove(about.name)?;
-            let mut last = None;
-            for detail in details.iter_mut().filter(|it| it.remedy.is_none()) {
-                let remedy = Remedy::of(&about, detail, survey, is_stranded);
-                last = last.filter(|last| *last == remedy).or(Some(remedy));
-                detail.remedy.clone_from(&last);
+    /// Selects what an audit reports of these findings. A warning concerns only a change.
+    pub(super) fn new(survey: &Survey, found: Findings) -> Self {
+        let (mut groups, mut not_checked) = (BTreeMap::<Kind, Vec<Finding>>::new(), Vec::new());
+        let mut questions: Vec<(Finding, usize)> = Vec::new();
+        for mut it in found.all {
+            match it.weight {
+                Weight::Warning => {}
+                Weight::LeftOut if it.kind == Kind::NotTried => {}
+                Weight::LeftOut => not_checked.push(it.text),
+                Weight::Obstacle => groups.entry(it.kind.reported()).or_default().push(it),
+                _ if it.kind == Kind::RefusedWrites => {
+                    (it.text, it.kind, it.weight) = (it.to_string(), Kind::RefusedRequest, Weight::Obstacle);
+                    groups.entry(it.kind).or_default().push(it);
+                }
+                // The user of a monitor need not see the users of the nodes, so other open questions are no problems.
+                _ => match questions.iter_mut().find(|(first, _)| first.kind == it.kind) {
+                    Some((_, others)) => *others += 1,
+                    None => questions.push((it, 0)),
+                },
             }
-            let mut remedy = about.remedy.replace("ENTRY", &quote(&survey.entry));
-            if let [Detail { nodes, .. }] = &details[..]
-                && let Some(replica) =
-                    nodes.last().filter(|it| survey.find(it).is_some_and(|it| !it.is_master()))
-            {
-                remedy = remedy.replace("failover REPLICA", &format!("failover {}", quote(replica)));
-            }
-            let own: BTreeSet<&'static str> = details.iter().flat_map(|d| d.hazards.clone()).collect();
-            let needs_owners =
-                matches!(Kind::named(about.name), Some(Kind::SlotWithoutOwner | Kind::MisplacedKeys));
-            let advice = is_stranded
-                .then(|| STRANDED.into())
-                .or_else(|| survey.advice_without_slots())
-                .filter(|_| needs_owners);
-            Some(Finding {
-                kind: about.name,
-                level: about.level,
-                meaning: about.meaning,
-                properties: about.properties.to_vec(),
-                hazards: about.hazards.iter().copied().chain(own).collect(),
-                remedy: advice.unwrap_or(remedy),
-                count,
-                details,
-            })
-        };
+        }
+        let unanswered = Vec::from_iter(questions.into_iter().map(|(first, others)| match others {
+            0 => first.text,
+            _ => format!("{}, and {others} more like this", first.text),
+        }));
+        not_checked.extend_from_slice(&unanswered);
         Self {
             entry: survey.entry.clone(),
             nodes: survey.members.len(),
             masters: survey.masters().count(),
             unreachable: survey.absent.len(),
-            keys: survey.masters().filter_map(|m| facts.get(&m.id)?.keys).fold(0, usize::saturating_add),
-            findings: kinds().into_iter().filter_map(finding).collect(),
+            keys: survey.masters().filter_map(|m| m.facts.keys).fold(0, usize::saturating_add),
+            findings: groups.into_iter().map(|(kind, all)| Group::new(survey, kind, all)).collect(),
+            migrations: Vec::new(),
+            not_checked,
+            unanswered,
+            cannot_tell: Vec::new(),
         }
     }
 }
 
-impl fmt::Display for Finding {
+impl Group {
+    fn new(survey: &Survey, kind: Kind, mut details: Vec<Finding>) -> Self {
+        let is_stranded =
+            matches!((&survey.members[..], &survey.absent[..]), ([it], []) if it.facts.keys > Some(0));
+        let (about, count, mut last) = (kind.about(), details.len(), None);
+        details.truncate(MAX_DETAILS);
+        for it in &mut details {
+            if it.nodes.is_empty() {
+                it.nodes = it.ids.iter().map(|id| called(survey, id)).collect();
+            }
+            if it.kind == Kind::HiddenKeys {
+                it.text += ". The rest of this report does not count these keys";
+            }
+            if it.remedy.is_none() {
+                let remedy = Remedy::of(it, survey, is_stranded);
+                last = last.filter(|last| *last == remedy).or(Some(remedy));
+                it.remedy.clone_from(&last);
+            }
+        }
+        let mut remedy = about.remedy.replace("ENTRY", &quote(&survey.entry));
+        if let [Finding { nodes, .. }] = &details[..]
+            && let Some(replica) = nodes.last().filter(|it| survey.find(it).is_some_and(|it| !it.is_master()))
+        {
+            remedy = remedy.replace("failover REPLICA", &format!("failover {}", quote(replica)));
+        }
+        let advice = is_stranded.then(|| STRANDED.into()).or_else(|| survey.advice_without_slots());
+        let hazards = BTreeSet::from_iter(details.iter().flat_map(|it| &it.hazards));
+        let remedies = BTreeSet::from_iter(details.iter().filter_map(|it| it.remedy.as_deref()));
+        Self {
+            reported: kind,
+            kind: about.name,
+            level: about.severity.level(),
+            severity: about.severity,
+            meaning: about.meaning,
+            properties: about.properties.to_vec(),
+            hazards: about.hazards.iter().chain(hazards).copied().collect(),
+            remedy: advice
+                .filter(|_| matches!(kind, Kind::SlotWithoutOwner | Kind::MisplacedKeys))
+                .unwrap_or(remedy),
+            remedies: remedies.into_iter().cloned().collect(),
+            count,
+            details,
+        }
+    }
+
+    /// Describes it in one line, with what to do.
+    pub(crate) fn brief(&self) -> Event {
+        let first = self.details.first();
+        let line = first.map(|it| it.line(self.count - 1)).unwrap_or_default();
+        let kind = if self.level == Level::Fault { EventKind::Fault } else { EventKind::Risk };
+        match first.and_then(Finding::command) {
+            Some(_) => Event::new(kind, line),
+            None => Event::new(kind, format!("{line} To do: {}.", self.remedy)),
+        }
+    }
+}
+
+impl fmt::Display for Group {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "[{}] {}: {}", self.label(), self.kind, self.meaning)?;
+        let label = if self.level == Level::Fault { "PROBLEM" } else { "RISK" };
+        writeln!(f, "[{label}] {}: {}", self.kind, self.meaning)?;
         let is_short = !f.alternate() && self.details.iter().any(|detail| detail.hazards.len() > MAX_BUGS);
         for detail in self.details.iter().take(MAX_SHOWN) {
             let line = match detail.text.split_once(": ").filter(|_| is_short) {
@@ -267,9 +202,9 @@ impl fmt::Display for Finding {
             let titles = Vec::from_iter(self.hazards.iter().map(|code| meanings::hazard(code)));
             writeln!(f, "{}", wrapped_under(&[format!("    Related hazards: {}.", titles.join("; "))], 6))?;
         }
-        writeln!(f, "    Severity: {}.", self.severity())?;
+        writeln!(f, "    Severity: {}.", self.severity)?;
         writeln!(f, "    To do: {}.", self.remedy)?;
-        for command in self.remedies().iter().filter_map(|it| it.command.as_ref()).take(MAX_SHOWN) {
+        for command in self.remedies.iter().filter_map(|it| it.command.as_ref()).take(MAX_SHOWN) {
             writeln!(f, "    Run: {command}")?;
         }
         let hazards = self.hazards.iter().filter(|_| !is_short);
@@ -280,21 +215,8 @@ impl fmt::Display for Finding {
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.write(f, &[], &[])
-    }
-}
-
-impl Report {
-    /// Writes the report as text, with these lines before its findings. Only a report of saved
-    /// views has things that it cannot tell.
-    pub(super) fn write(
-        &self,
-        f: &mut fmt::Formatter<'_>,
-        notes: &[String],
-        cannot_tell: &[String],
-    ) -> fmt::Result {
-        let Self { entry, nodes, masters, unreachable, keys, findings } = self;
-        let counts = match cannot_tell {
+        let Self { entry, nodes, masters, unreachable, keys, findings, cannot_tell, .. } = self;
+        let counts = match cannot_tell[..] {
             [] => {
                 format!("{nodes} nodes answer, {unreachable} do not. Keys at the {masters} masters: {keys}")
             }
@@ -304,6 +226,15 @@ impl Report {
             ),
         };
         writeln!(f, "The cluster of {entry}: {counts}.\n")?;
+        let is_no_finding =
+            |it: &&Migration| matches!(it.status, MigrationStatus::Running | MigrationStatus::Cancelled);
+        let jobs: Vec<&Migration> = self.migrations.iter().filter(is_no_finding).collect();
+        let mut notes: Vec<String> =
+            jobs.iter().take(MAX_SHOWN).map(|it| format!("Atomic migration: {}.", it.text)).collect();
+        if jobs.len() > MAX_SHOWN {
+            notes.push(format!("Atomic migration: {} more; --json shows them.", jobs.len() - MAX_SHOWN));
+        }
+        notes.extend(self.not_checked.iter().map(|text| format!("Not checked: {text}.")));
         if !notes.is_empty() {
             writeln!(f, "{}\n", notes.join("\n"))?;
         }
@@ -323,6 +254,7 @@ impl Report {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::admin::findings::kinds;
 
     #[test]
     fn all_properties_have_meanings() {

@@ -2,54 +2,40 @@
 
 use slotproof_model::{Flags, SLOTS};
 
-use super::facts::{AllFacts, Facts};
-use super::kind::Kind;
-use super::migrations::Audit;
-use super::report::{Detail, Findings, Report};
-use super::{addresses, shards, slots, views};
+use super::report::Report;
 use crate::admin::Result;
-use crate::admin::manager::{Health, Member, SavedViews, Seen, counted, set_of};
+use crate::admin::findings::{Kind, addresses};
+use crate::admin::manager::{Member, SavedViews, Seen, counted, set_of};
 
-/// Audits a cluster without a connection. [`Audit::cannot_tell`] says what that leaves open.
+/// Audits a cluster without a connection. [`Report::cannot_tell`] says what that leaves open.
 ///
 /// # Errors
 /// When there is no view, or the views name too many nodes.
-pub fn audit_saved(saved: &SavedViews) -> Result<Audit> {
-    let survey = saved.survey(None)?;
-    let mut facts = AllFacts::from_iter(survey.members.iter().map(|it| (it.id, Facts::default())));
+pub fn audit_saved(saved: &SavedViews) -> Result<Report> {
+    let mut survey = saved.survey(None)?;
     // A finding must hold for each server, because the text does not name one.
-    facts.values_mut().for_each(|it| it.candidate.replaces_slotless = true);
-    let (health, mut findings) = (Health::seen(&survey), Findings::default());
-    views::examine(&survey, &health, &mut findings);
-    slots::examine(&survey, &health, &facts, &mut findings);
-    shards::examine(&survey, &health, &facts, &mut findings);
+    survey.members.iter_mut().for_each(|it| it.facts.candidate.replaces_slotless = true);
+    let mut findings = super::examine(&survey);
     addresses::compare(&survey, &mut findings);
-    for absent in &survey.absent {
-        findings.add(Kind::UnreachableNode, Detail::at(&[&absent.address], absent.why.to_string()));
-    }
     let (has_disagreement, silent) = saved.found_by_check();
-    if has_disagreement && health.agree() {
+    if has_disagreement && findings.agree() {
         let text = "the check has found that the nodes do not agree, and does not say about which slots";
-        findings.add(Kind::DifferentOwners, Detail::at(&[], text.into()));
+        findings.add(Kind::DifferentOwners, &[], text.into());
     }
     for address in silent.filter(|address| survey.absent.iter().all(|it| it.address != **address)) {
-        findings.add(
-            Kind::UnreachableNode,
-            Detail::at(&[address], format!("the check could not connect to {address}")),
-        );
+        let text = format!("the check could not connect to {address}");
+        findings.add(Kind::UnreachableNode, &[], text).nodes = vec![address.clone()];
     }
     for viewer in survey.viewers().chain(survey.members.first().filter(|_| saved.views().is_empty())) {
         let address = viewer.address();
         if let Some(why) = why_down(viewer, saved.views().is_empty()) {
-            findings
-                .add(Kind::ClusterDown, Detail::at(&[&address], format!("in the view of {address}, {why}")));
+            findings.add(Kind::ClusterDown, &[viewer.id], format!("in the view of {address}, {why}"));
         }
     }
     let mut cannot_tell = saved.gaps(&survey);
     cannot_tell
         .push("settings, versions and their known bugs, and whether clients reach the addresses".into());
-    let report = Report::new(&survey, &facts, findings);
-    Ok(Audit { report, migrations: Vec::new(), not_checked: Vec::new(), unanswered: Vec::new(), cannot_tell })
+    Ok(Report { cannot_tell, ..Report::new(&survey, findings) })
 }
 
 /// Says why a node with this view refuses its clients. A view `is_of_check` has no flags, and a master

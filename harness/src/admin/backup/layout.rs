@@ -9,8 +9,9 @@ use std::collections::BTreeMap;
 use slotproof_model::{NodeId, SlotSet};
 
 use crate::admin::client::Access;
+use crate::admin::findings::{Kind, wait_for_agreement};
 use crate::admin::manager::shell::quote;
-use crate::admin::manager::{Survey, jobs, wait_for_agreement};
+use crate::admin::manager::{Survey, jobs};
 use crate::admin::observe::Reading;
 use crate::admin::{Result, failed};
 
@@ -26,19 +27,18 @@ struct Owner {
 impl Layout {
     /// Surveys a cluster in which each slot has one owner, and none is moving.
     pub(super) fn at_rest(entry: &str, access: &Access) -> Result<(Survey, Self)> {
-        let (mut survey, health) = wait_for_agreement(entry, access)?;
+        let (mut survey, found) = wait_for_agreement(entry, access)?;
         if let Some(absent) = survey.missed().next() {
             return Err(failed(format!("a master does not answer: {}", absent.why)));
         }
         let entry = quote(entry);
-        if let Some(open) = health.open.first() {
+        if let Some(slot) = found.of(Kind::OpenSlot).find_map(|it| it.slot) {
             return Err(failed(format!(
-                "slot {} is being moved. Wait for the end of the move, or finish it: slotproof cluster fix {entry}",
-                open.slot
+                "slot {slot} is being moved. Wait for the end of the move, or finish it: slotproof cluster fix {entry}"
             )));
         }
         jobs::certainly_none(&mut survey)?;
-        if !health.is_good() {
+        if !found.is_good() {
             return Err(failed(format!(
                 "the nodes do not agree on one owner for each slot. slotproof cluster check {entry} shows why. \
                  New nodes need slotproof cluster create first"

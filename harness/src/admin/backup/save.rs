@@ -1,6 +1,5 @@
 //! `backup`: takes a dump of each master, as a replica would, and then writes the manifest.
 
-use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io;
 use std::io::Write;
@@ -10,17 +9,15 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{OnceLock, mpsc};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use slotproof_model::NodeId;
-
 use super::contents::omissions;
 use super::file::{self, Seal};
 use super::layout::Layout;
 use super::manifest::{self, MANIFEST, OF_CLI, Shard, UNFINISHED, at};
 use super::progress::{Meter, PERIOD};
 use crate::admin::client::{Access, Peer};
-use crate::admin::manager::replicas::{RESCUE, survivors};
+use crate::admin::findings::RESCUE;
+use crate::admin::findings::replicas::last_copies;
 use crate::admin::manager::{Console, Member, Survey, Work, counted};
-use crate::admin::observe::Reading;
 use crate::admin::operate::fingerprint::announce_version;
 use crate::admin::{Error, Result, failed};
 
@@ -39,14 +36,14 @@ const DUMP_TIMEOUT: Duration = Duration::from_secs(60);
 pub fn backup(console: &mut dyn Console, entry: &str, access: &Access, directory: &Path) -> Result<()> {
     let mut missed = Vec::new();
     let saved = Layout::at_rest(entry, access).and_then(|(mut survey, layout)| {
-        let before = survey.readings();
-        missed.extend(survivors(&survey, |id| before.get(id)).into_iter().map(|it| it.text));
+        survey.read_info();
+        missed.extend(last_copies(&survey).into_iter().map(|it| it.text));
         missed.iter().for_each(|text| console.warn(format_args!("The replica {text}. {RESCUE}.")));
         let manifest = claim(directory).map_err(|e| at(directory, e))?;
         let unreadable = save(console, &survey, &layout, directory, &manifest).inspect_err(|_| {
             let _ = remove_dumps(directory).and_then(|()| fs::remove_file(directory.join(UNFINISHED)));
         })?;
-        missed.extend(restarts(&survey, &before));
+        missed.extend(restarts(&survey));
         let finished = fs::rename(directory.join(UNFINISHED), directory.join(MANIFEST));
         finished.and_then(|()| File::open(directory)?.sync_all()).map_err(|e| at(directory, e))?;
         Ok(unreadable)
@@ -69,11 +66,12 @@ pub fn backup(console: &mut dyn Console, entry: &str, access: &Access, directory
     Ok(())
 }
 
-/// Names the masters that may have restarted since these readings, and so sent a dump without their keys.
-fn restarts(survey: &Survey, before: &BTreeMap<NodeId, Reading>) -> Vec<String> {
-    let after = survey.again().map(|mut now| now.readings()).unwrap_or_default();
+/// Names the masters that may have restarted since the readings of this survey, and so sent a dump without their keys.
+fn restarts(survey: &Survey) -> Vec<String> {
+    let mut now = survey.again().ok();
+    now.iter_mut().for_each(Survey::read_info);
     let has_restarted = |master: &&Member| {
-        let [before, after] = [before, &after].map(|all| all.get(&master.id)?.field("run_id"));
+        let [before, after] = [Some(survey), now.as_ref()].map(|it| it?.reading(&master.id)?.field("run_id"));
         !master.slots.is_empty() && before != after
     };
     survey

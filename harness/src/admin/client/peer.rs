@@ -55,6 +55,18 @@ pub struct Peer {
     pub(crate) has_earlier_writes: bool,
 }
 
+impl Clone for Peer {
+    /// Returns a peer for the same node, which opens a connection of its own at its first request.
+    fn clone(&self) -> Self {
+        Self {
+            known_as: self.known_as.clone(),
+            shows_no_keys: self.shows_no_keys,
+            access: self.access.clone(),
+            ..Self::unconnected(&self.host, self.port, self.origin)
+        }
+    }
+}
+
 impl Peer {
     /// Like [`Self::open`], for an address `host:port`.
     pub(crate) fn at(address: &str, access: &Access) -> Result<Self> {

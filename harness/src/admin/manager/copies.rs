@@ -13,7 +13,7 @@ use slotproof_model::recipe::sighting::{
     should_take_over,
 };
 
-use super::{Console, Health, Survey, quote, replicas, within};
+use super::{Console, Survey, quote, within};
 use crate::admin::client::Peer;
 use crate::admin::observe::Reading;
 use crate::admin::{Result, failed};
@@ -60,7 +60,7 @@ pub(crate) fn await_reunited(
     let masters = Vec::from_iter(survey.masters().map(|it| it.id));
     let now = survey.sight(&masters);
     let mut awaited = Vec::from_iter(now.keys().copied().filter(|id| is_awaited(*id, &now)));
-    awaited.retain(|id| replicas::refused_login(survey, *id, leader(*id, &now)).is_none());
+    awaited.retain(|id| survey.refused_login(*id, leader(*id, &now)).is_none());
     if awaited.is_empty() {
         return Ok(false);
     }
@@ -181,10 +181,10 @@ pub(crate) fn none_with_more_keys(survey: &Survey, master: NodeId) -> Result<()>
 
 /// Like [`none_ahead`], for the shards between which a repair may move slots. A replica of Redis 8
 /// deletes the keys of a slot that its master gives away, even without a link.
-pub(crate) fn none_ahead_of_repair(survey: &Survey, health: &Health) -> Result<()> {
-    let marks = health.open.iter().flat_map(|it| it.migrating.iter().chain(&it.importing));
-    let mut masters = BTreeSet::from_iter(marks.flat_map(|(at, other)| [*at, *other]));
-    masters.extend(health.shared.values().flatten());
+pub(crate) fn none_ahead_of_repair(survey: &Survey) -> Result<()> {
+    let marks = survey.open_slots().into_iter().flat_map(|it| [it.migrating, it.importing].concat());
+    let mut masters = BTreeSet::from_iter(marks.flat_map(|(at, other)| [at, other]));
+    masters.extend(survey.shared_slots().into_iter().flat_map(|slot| survey.claimants(slot)));
     none_ahead(survey, &survey.sight(&Vec::from_iter(masters)), |_| true)
 }
 

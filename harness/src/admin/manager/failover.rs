@@ -1,11 +1,10 @@
-//! The kinds of a manual failover, and why a failed master has not been replaced.
+//! The kinds of a manual failover, and what prevents the election of a replica.
 
 use slotproof_model::NodeId;
 use slotproof_model::recipe::membership::{Manner, Step};
 
+use super::Survey;
 use super::candidate::{Candidate, Start};
-use super::masterless::is_empty_target;
-use super::{Absent, Console, Survey};
 use crate::admin::Result;
 
 /// How a replica replaces its master.
@@ -30,25 +29,6 @@ impl Way {
         };
         Step::Failover(replica, manner)
     }
-}
-
-/// Prints for each master that does not answer why no replica has replaced it.
-pub(super) fn explain_missing_failovers(console: &mut dyn Console, survey: &mut Survey) -> Result<()> {
-    let dead = survey.missed().filter(|absent| absent.has_slots || is_empty_target(survey, &absent.id));
-    let dead: Vec<_> = dead.map(|Absent { id, address, .. }| (*id, address.clone())).collect();
-    for (master, address) in dead {
-        let replicas: Vec<_> =
-            survey.members.iter().filter(|m| m.master == Some(master)).map(|m| (m.id, m.address())).collect();
-        if replicas.is_empty() {
-            console.warn(format_args!("{address} has no replica that answers, so nothing replaces it."));
-        }
-        for (replica, at) in replicas {
-            let why = obstacle(survey, &replica, Start::Failure)?
-                .unwrap_or_else(|| "it has not been elected yet".into());
-            console.warn(format_args!("{at} does not replace {address}: {why}."));
-        }
-    }
-    Ok(())
 }
 
 /// Returns what prevents the election of a replica, if that can be seen from outside. After the failure

@@ -36,7 +36,7 @@ pub(crate) fn needs_consent(survey: &Survey, keyless: &SlotSet) -> bool {
 /// deletes their keys when it hears of a new owner.
 pub(crate) fn none_is_left_out(survey: &mut Survey, keyless: &SlotSet) -> Result<()> {
     none_runs(survey)?;
-    let masters = survey.members.iter_mut().filter(|it| it.is_master());
+    let masters = survey.masters_mut();
     let mut holders = masters.map(Member::holder).collect::<Result<Vec<_>>>()?;
     holders.retain(|it| it.used_slots > 0);
     let Some(first) = holders.first_mut() else { return Ok(()) };

@@ -10,8 +10,6 @@ use std::collections::BTreeMap;
 use slotproof_model::{Flags, NodeId, SLOTS, Slot};
 
 use super::counted;
-use super::health::Health;
-use super::survey::Survey;
 use crate::admin::client::Peer;
 use crate::admin::client::info::{Info, refusal};
 use crate::admin::observe::Reading;
@@ -93,7 +91,7 @@ impl Peer {
 
     /// Returns the slots of the keys that a master hides, with the number of keys. Each slot that is
     /// not its own is opened, counted and closed in one pipeline. The owner sends no client there.
-    fn locate_hidden_keys(&mut self) -> Result<BTreeMap<u16, usize>> {
+    pub(super) fn locate_hidden_keys(&mut self) -> Result<BTreeMap<u16, usize>> {
         let (hidden, mut found) = (self.hidden_keys()?, BTreeMap::new());
         if hidden == 0 {
             return Ok(found);
@@ -176,60 +174,4 @@ fn difference(replies: &[Value]) -> Result<Option<usize>> {
         return Err(Error::DuringJob(text.into()));
     }
     Ok(Some(hidden))
-}
-
-/// Describes the hidden keys of a master, as a sentence without its full stop.
-pub(crate) fn sentence(address: &str, keys: usize) -> String {
-    format!(
-        "{address} holds {} that no client finds. It does not own their slots, and does not show which slots these are",
-        counted(keys, "key")
-    )
-}
-
-/// Returns a sentence for each master that hides keys. Nothing is changed.
-///
-/// # Errors
-/// As [`Peer::hidden_keys`].
-pub(crate) fn sentences(survey: &mut Survey) -> Result<Vec<String>> {
-    let mut all = Vec::new();
-    for master in survey.members.iter_mut().filter(|m| m.is_master()) {
-        let keys = master.peer.hidden_keys()?;
-        all.extend((keys > 0).then(|| sentence(&master.address(), keys)));
-    }
-    Ok(all)
-}
-
-/// The hidden keys of all masters, as numbers by slot.
-#[derive(Debug, Default)]
-pub(crate) struct Hidden(BTreeMap<NodeId, BTreeMap<u16, usize>>);
-
-impl Hidden {
-    /// Finds the slots of all hidden keys. Only a repair may call this, because it sends SETSLOT to
-    /// masters that hide keys.
-    ///
-    /// # Errors
-    /// When a master does not answer, or refuses.
-    pub(crate) fn locate(survey: &mut Survey) -> Result<Self> {
-        let masters = survey.members.iter_mut().filter(|m| m.is_master());
-        masters.map(|m| Ok((m.id, m.peer.locate_hidden_keys()?))).collect::<Result<_>>().map(Self)
-    }
-
-    /// Returns the slots of which a master hides keys, with the number of keys.
-    pub(crate) fn at(&self, master: &NodeId) -> impl Iterator<Item = (u16, usize)> {
-        self.0.get(master).into_iter().flatten().map(|(slot, keys)| (*slot, *keys))
-    }
-
-    /// Adds the masters that hide keys of a slot to those that show some.
-    pub(super) fn add_holders(&self, slot: u16, holders: &mut Vec<(NodeId, usize)>) {
-        for (id, slots) in &self.0 {
-            if let Some(keys) = slots.get(&slot).filter(|_| holders.iter().all(|(other, _)| other != id)) {
-                holders.push((*id, *keys));
-            }
-        }
-    }
-
-    /// Adds the hidden keys to those of the open slots.
-    pub(super) fn add_to(&self, health: &mut Health) {
-        health.open.iter_mut().for_each(|open| self.add_holders(open.slot, &mut open.keys));
-    }
 }

@@ -6,7 +6,6 @@ use slotproof_model::recipe::membership::Consent;
 use slotproof_model::recipe::sighting::{is_ahead_of_master, last_copy};
 
 use super::Survey;
-use super::replicas::refused_login;
 use crate::admin::Result;
 use crate::admin::client::Peer;
 
@@ -20,7 +19,7 @@ pub(crate) fn consent(survey: &mut Survey, leaver: NodeId, given: Consent) -> Co
     let nodes = survey.sight(&[leaver]);
     let is_older = last_copy(leaver, &nodes).is_some_and(|sign| !sign.forbids_removal())
         && nodes[&leaver].holding.keys.is_some()
-        && refused_login(survey, leaver, master).is_some()
+        && survey.refused_login(leaver, master).is_some()
         && (!nodes.keys().any(|id| is_ahead_of_master(*id, &nodes))
             || has_only_copies(survey, leaver, master).unwrap_or(false));
     if is_older { Consent::Older } else { given }

@@ -42,7 +42,7 @@ fn end(replica: NodeId, master_of: impl Fn(&NodeId) -> Option<NodeId>) -> End {
 }
 
 /// Returns the shards without a master. Each is a list of its replicas that answer.
-pub(super) fn find(survey: &Survey) -> Vec<Vec<NodeId>> {
+pub(crate) fn find(survey: &Survey) -> Vec<Vec<NodeId>> {
     let mut shards: BTreeMap<NodeId, Vec<NodeId>> = BTreeMap::new();
     for replica in survey.members.iter().filter(|m| !m.is_master()) {
         match end(replica.id, |id| master_of(survey, id)) {

@@ -1,24 +1,22 @@
-//! Surveys a cluster, and reports its state in the words of `redis-cli --cluster`. The commands that
-//! change it are in [`operate`](super::operate).
+//! Surveys a cluster, and holds what its nodes have reported. The commands that change it are in
+//! [`operate`](super::operate).
 //!
 //! Nodes may run Slotproof or Redis, and are not trusted: an invalid reply becomes an error that
-//! names the node. This module moves no keys itself: [`Operator`](crate::admin::reshard::Operator) does.
+//! names the node.
 
 pub(crate) mod candidate;
 pub(crate) mod choose;
 pub(crate) mod copies;
 mod event;
+pub(crate) mod facts;
 mod failover;
-pub(crate) mod followers;
 pub(crate) mod forgotten;
-pub(crate) mod health;
 pub(crate) mod hidden;
 pub(crate) mod jobs;
 pub(crate) mod layout;
 pub(crate) mod locked_out;
 pub(crate) mod masterless;
 mod members;
-pub(crate) mod misplaced;
 pub(crate) mod moved;
 mod newcomer;
 pub(crate) mod old_votes;
@@ -27,8 +25,6 @@ pub(crate) mod parallel;
 pub(crate) mod placement;
 mod plan;
 pub(crate) mod removal;
-pub(crate) mod replacement;
-pub(crate) mod replicas;
 mod reunion;
 pub(crate) mod roster;
 mod saved;
@@ -50,9 +46,6 @@ pub use choose::{Rebalance, Reshard};
 pub use event::{Event, EventKind, EventNode};
 pub use failover::Way;
 pub(crate) use failover::obstacle;
-pub(crate) use health::Health;
-pub(crate) use health::wait_for_agreement;
-pub use health::{OpenSlot, check, info};
 pub use members::{Add, NodeFilter, call};
 pub(crate) use newcomer::{Newcomer, left_unfinished};
 pub use plan::{Move, Transfer, ranges};
@@ -61,7 +54,8 @@ pub(crate) use saved::unnamed_node;
 pub use shell::quote;
 pub(crate) use strangers::{bus_port, introduce, meet};
 pub use survey::{Absent, Member, Seen, Survey};
-pub(crate) use survey::{ranges_text, set_of};
+pub(crate) use survey::{is_address, ranges_text, set_of};
+pub(crate) use troubles::OpenSlot;
 pub use work::Work;
 pub(crate) use work::{bytes, duration};
 

@@ -1,6 +1,7 @@
 //! Sorts the nodes that an operator names into members of one cluster and lone nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use slotproof_model::recipe::rebuild::{Holder, missing_shard};
 use slotproof_model::{Flags, NodeId, SLOTS, Slot};
@@ -21,14 +22,13 @@ pub(crate) struct Roster {
     /// The nodes that know no other node, and that the cluster does not know.
     pub(crate) lone: Vec<Member>,
     pub(crate) named: Addresses,
-    pub(crate) readings: BTreeMap<NodeId, Reading>,
 }
 
 impl Roster {
     /// # Errors
     /// When a node does not answer, or the nodes belong to several clusters.
     pub(crate) fn take(addresses: &[String], access: &Access) -> Result<Self> {
-        let (mut nodes, mut readings) = ask(addresses, access)?;
+        let mut nodes = ask(addresses, access)?;
         let named = Addresses::from_iter(nodes.iter().map(|it| (it.id, it.address())));
         let mut survey = Survey::of_members("", access, Vec::new());
         for node in nodes.iter().filter(|it| !it.is_lone()) {
@@ -47,21 +47,25 @@ impl Roster {
             }
             survey = Survey::take(&node.address(), access)?;
         }
+        let readings = BTreeMap::from_iter(nodes.iter().map(|it| (it.id, it.facts.reading.clone())));
         nodes.retain(|it| it.is_lone() && !survey.knows_any(&[it.id]));
         // A node that owns all slots is a cluster of its own, unless another one may be newer.
-        let holders = nodes.iter().filter(|it| readings[&it.id].keys() != Some(0)).count();
+        let holders = nodes.iter().filter(|it| it.reading().and_then(Reading::keys) != Some(0)).count();
         let is_whole = |it: &Member| it.slots.len() == usize::from(SLOTS) && (it.epoch > 0 || holders < 2);
         if let Some(at) = nodes.iter().position(is_whole).filter(|_| survey.members.is_empty()) {
             survey = Survey::take(&nodes.remove(at).address(), access)?;
         }
-        for member in survey.members.iter_mut().filter(|it| !named.contains_key(&it.id)) {
-            readings.insert(member.id, Reading::of_info(&mut member.peer)?);
+        for member in &mut survey.members {
+            member.facts.reading = match readings.get(&member.id) {
+                Some(reading) => reading.clone(),
+                None => Some(Arc::new(Reading::of_info(&mut member.peer)?)),
+            };
         }
         // The hosts of members are IP addresses, and a lone node may be named otherwise.
         for node in &mut nodes {
             node.peer.known_as = Some(node.peer.for_nodes()?);
         }
-        Ok(Self { survey, lone: nodes, named, readings })
+        Ok(Self { survey, lone: nodes, named })
     }
 
     /// Returns the address of a node, or its name if it does not answer.
@@ -70,9 +74,14 @@ impl Roster {
         known.unwrap_or_else(|| id.to_string())
     }
 
+    /// Returns the reading of a member or of a lone node.
+    pub(crate) fn reading(&self, id: &NodeId) -> Option<&Reading> {
+        self.survey.members.iter().chain(&self.lone).find(|it| it.id == *id)?.reading()
+    }
+
     /// Whether a node is known to have neither keys nor slots.
     pub(crate) fn is_empty(&self, node: &Member) -> bool {
-        node.slots.is_empty() && self.readings.get(&node.id).and_then(Reading::keys) == Some(0)
+        node.slots.is_empty() && self.reading(&node.id).and_then(Reading::keys) == Some(0)
     }
 
     /// Whether another node has taken the address of this one, and no member hears it elsewhere.
@@ -87,23 +96,25 @@ impl Roster {
 }
 
 /// Asks each node once, also if it has several of these addresses.
-fn ask(addresses: &[String], access: &Access) -> Result<(Vec<Member>, BTreeMap<NodeId, Reading>)> {
+fn ask(addresses: &[String], access: &Access) -> Result<Vec<Member>> {
     if addresses.len() > MAX_NODES {
         return Err(failed(format!("more than {MAX_NODES} addresses are named, which is the limit")));
     }
     let (shared, pool) = (access.clone(), Pool::default());
     let answers = side_by_side(addresses.to_vec(), access.patience.saturating_mul(3), move |address| {
         let mut node = Member::read(Peer::at(&address, &shared)?, &pool)?;
-        Reading::of_info(&mut node.peer).map(|reading| (node, reading))
+        node.facts.reading = Some(Arc::new(Reading::of_info(&mut node.peer)?));
+        Ok(node)
     });
-    let (mut nodes, mut readings) = (Vec::<Member>::new(), BTreeMap::<NodeId, Reading>::new());
+    let mut nodes = Vec::<Member>::new();
+    let run_id = |node: &Member| Some(node.reading()?.field("run_id")?.to_string());
     for (address, answer) in addresses.iter().zip(answers) {
-        let (node, reading) =
+        let node =
             answer.unwrap_or_else(|| Err(failed(format!("{address}: no reply in time")))).map_err(|e| {
                 failed(format!("{e}\nEach named node must answer. Start this one, or leave it out"))
             })?;
         match nodes.iter().find(|it| it.id == node.id) {
-            Some(twin) if readings[&node.id].field("run_id") != reading.field("run_id") => {
+            Some(twin) if run_id(twin) != run_id(&node) => {
                 return Err(failed(format!(
                     "{} and {address} both have the name {}. Stop one",
                     twin.address(),
@@ -111,13 +122,10 @@ fn ask(addresses: &[String], access: &Access) -> Result<(Vec<Member>, BTreeMap<N
                 )));
             }
             Some(_) => {}
-            None => {
-                readings.insert(node.id, reading);
-                nodes.push(node);
-            }
+            None => nodes.push(node),
         }
     }
-    Ok((nodes, readings))
+    Ok(nodes)
 }
 
 impl Member {

@@ -51,7 +51,7 @@ pub(crate) fn describe(member: &Member, reading: &Reading, master: Option<&Readi
         it.holding.keys = Some(0);
     }
     it.slots = member.slots.clone();
-    it.open = set_of(member.migrating.keys().chain(member.importing.keys()).copied());
+    it.open = set_of(member.marks());
     it.view = member.view.iter().map(|seen| (seen.id, Arc::clone(&seen.slots))).collect();
     it.run_id = reading.field("run_id").map(String::from);
     it.uptime_s = reading.number("uptime_in_seconds");

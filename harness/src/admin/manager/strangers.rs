@@ -4,7 +4,7 @@ use std::net::{IpAddr, ToSocketAddrs};
 
 use slotproof_model::NodeId;
 
-use super::{Console, Health, JOINING, Survey, within};
+use super::{Console, JOINING, Survey, within};
 use crate::admin::client::Peer;
 use crate::admin::observe::Reading;
 use crate::admin::{Result, failed};
@@ -13,12 +13,8 @@ use crate::admin::{Result, failed};
 const BUS_OFFSET: u16 = 10_000;
 
 /// Introduces nodes that do not know each other, and waits until they do.
-pub(crate) fn introduce(
-    console: &mut dyn Console,
-    survey: &mut Survey,
-    strangers: &[(NodeId, NodeId)],
-) -> Result<()> {
-    for (who, whom) in strangers {
+pub(crate) fn introduce(console: &mut dyn Console, survey: &mut Survey) -> Result<()> {
+    for (who, whom) in &Vec::from_iter(survey.strangers().map(|(who, whom)| (who.id, whom.id))) {
         let address = survey.called(whom);
         console.step(format_args!(
             "Send CLUSTER MEET to node {}: it does not know {address}.",
@@ -26,7 +22,7 @@ pub(crate) fn introduce(
         ));
         meet(survey, who, whom)?;
     }
-    let known = within(JOINING, || Ok(Health::of(&mut survey.again()?)?.strangers.is_empty()))?;
+    let known = within(JOINING, || Ok(survey.again()?.strangers().next().is_none()))?;
     if known { Ok(()) } else { Err(failed("nodes met and still do not know each other")) }
 }
 

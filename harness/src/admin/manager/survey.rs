@@ -10,10 +10,11 @@ use slotproof_model::recipe::membership::neediest_master;
 use slotproof_model::{Address, Flags, NodeId, SLOTS, Saved, SavedNode, Slot, SlotSet};
 
 use super::Move;
+use super::facts::Facts;
 use super::parallel::side_by_side;
 use crate::admin::client::limits::MAX_NODES;
 use crate::admin::client::{Access, Origin, Peer};
-use crate::admin::observe::Reading;
+use crate::admin::observe::{Reading, login_obstacle};
 use crate::admin::resp::split_address;
 use crate::admin::{Error, Outsider, Result, failed};
 
@@ -41,8 +42,8 @@ pub struct Seen {
 /// All different sets of slots in the answers of a survey.
 pub(super) type Pool = Arc<Mutex<HashSet<Arc<SlotSet>>>>;
 
-/// A node that answers.
-#[derive(Debug)]
+/// A node that answers. A clone has a connection of its own.
+#[derive(Clone, Debug)]
 pub struct Member {
     /// Its name.
     pub id: NodeId,
@@ -62,6 +63,8 @@ pub struct Member {
     pub view: Vec<Seen>,
     /// The connection to it.
     pub peer: Peer,
+    /// What was read of it beside its view.
+    pub(crate) facts: Facts,
 }
 
 /// A node that others know and that does not answer.
@@ -193,6 +196,7 @@ impl Member {
             importing: plain(seen.importing),
             view: seen.nodes.into_iter().map(|node| Seen::of(node, pool)).collect(),
             peer,
+            facts: Facts::default(),
         })
     }
 
@@ -219,6 +223,17 @@ impl Member {
     /// Returns its address as `host:port`.
     pub fn address(&self) -> String {
         self.peer.address()
+    }
+
+    /// Returns the slots that it has in state MIGRATING or IMPORTING.
+    pub(crate) fn marks(&self) -> impl Iterator<Item = u16> {
+        self.migrating.keys().chain(self.importing.keys()).copied()
+    }
+
+    /// Returns it as a node that has stopped answering.
+    pub(super) fn absent(&self, why: Error) -> Absent {
+        let (host, address, has_slots) = (self.host().into(), self.address(), !self.slots.is_empty());
+        Absent { id: self.id, host, address, is_master: self.is_master(), has_slots, why }
     }
 
     /// Returns the owner of a slot in the view of this node.
@@ -380,17 +395,6 @@ impl Survey {
         Ok(())
     }
 
-    /// Sends INFO to all members, and returns the readings of those that answer. Replicas come first,
-    /// because a later reading of a replica could be ahead of its master's.
-    pub(crate) fn readings(&mut self) -> BTreeMap<NodeId, Reading> {
-        let mut members = Vec::from_iter(&mut self.members);
-        members.sort_by_key(|member| member.is_master());
-        members
-            .into_iter()
-            .filter_map(|it| Some((it.id, Reading::take_sections(&mut it.peer, &[]).ok()?)))
-            .collect()
-    }
-
     /// Returns what to do if no node here has ever had a slot, as far as can be seen. A node that has
     /// lost its `nodes.conf` looks like that, and `fix` would make a second cluster of it.
     pub(crate) fn advice_without_slots(&self) -> Option<String> {
@@ -406,6 +410,10 @@ impl Survey {
         self.members.iter().filter(|m| m.is_master())
     }
 
+    pub(crate) fn masters_mut(&mut self) -> impl Iterator<Item = &mut Member> {
+        self.members.iter_mut().filter(|m| m.is_master())
+    }
+
     /// Returns the masters that do not answer and may have keys which no other master has: they own
     /// slots, or a slot is being moved to them.
     pub(crate) fn missed(&self) -> impl Iterator<Item = &Absent> {
@@ -417,6 +425,16 @@ impl Survey {
     pub(crate) fn is_suspected(&self, id: &NodeId) -> bool {
         let doubts = Flags::PFAIL.with(Flags::FAIL).with(Flags::NOADDR);
         self.members.iter().any(|m| m.seen(id).is_some_and(|seen| seen.flags.any(doubts)))
+    }
+
+    /// Returns the owners for which a peer has recorded a greater epoch than they have, as after two have
+    /// swapped addresses. A silent node, or the replica of a suspected one, may get a newer claim, which
+    /// a new epoch must not beat.
+    pub(crate) fn overrated(&self) -> Vec<NodeId> {
+        let is_overrated =
+            |it: &&Member| self.viewers().any(|v| v.seen(&it.id).is_some_and(|seen| seen.epoch > it.epoch));
+        let owners = self.masters().filter(|it| self.absent.is_empty() && !it.slots.is_empty());
+        owners.filter(|it| !self.is_suspected(&it.id)).filter(is_overrated).map(|it| it.id).collect()
     }
 
     /// Returns an error about the nodes that do not answer, if there are any. It says what to do.
@@ -459,6 +477,12 @@ impl Survey {
         let positions = ids.map(|id| self.members.iter().position(|m| m.id == id).unwrap_or(usize::MAX));
         let both = self.members.get_disjoint_mut(positions).map(|both| both.map(|m| &mut m.peer));
         both.map_err(|_| failed(format!("{} or {} does not answer", ids[0], ids[1])))
+    }
+
+    /// Returns why a replica certainly cannot log in at its master. Other checks report silent nodes.
+    pub(crate) fn refused_login(&mut self, replica: NodeId, master: NodeId) -> Option<String> {
+        let [replica, master] = self.peers([replica, master]).ok()?;
+        login_obstacle(replica, master).ok()?
     }
 
     /// Finds a member by its name, by its address, or by the beginning of its name if only one name
@@ -506,7 +530,7 @@ impl Survey {
 
 /// Whether a text names this address (`host:port`). An IPv6 address may have brackets, and any of its
 /// spellings.
-pub(super) fn is_address(text: &str, address: &str) -> bool {
+pub(crate) fn is_address(text: &str, address: &str) -> bool {
     let (Some(given), Some(known)) = (split_address(text), split_address(address)) else { return false };
     let ips = given.0.parse::<IpAddr>().ok().zip(known.0.parse::<IpAddr>().ok());
     given.1 == known.1 && ips.map_or(given.0.eq_ignore_ascii_case(known.0), |(a, b)| a == b)

@@ -6,12 +6,12 @@ use slotproof_model::recipe::outcome::Goal;
 
 use super::blacklist::{Answer, BLACKLISTED, wait_for_blacklists};
 use super::{Run, change, destroy};
+use crate::admin::audit::check::report;
 use crate::admin::client::{Access, Peer};
-use crate::admin::manager::health::report;
+use crate::admin::findings::{Findings, wait_for_agreement};
 use crate::admin::manager::shell::quote;
 use crate::admin::manager::{
-    AGREEMENT, Add, Console, Health, JOINING, Member, Newcomer, Survey, bus_port, copies, wait_for_agreement,
-    within,
+    AGREEMENT, Add, Console, JOINING, Member, Newcomer, Survey, bus_port, copies, within,
 };
 use crate::admin::observe::Reading;
 use crate::admin::resp::Value;
@@ -37,9 +37,9 @@ fn add(console: &mut dyn Console, run: &mut Run, wanted: &Add, access: &Access) 
     let new = Newcomer::ask(Peer::at(node, access)?)?;
     require_no_other_cluster(&first, &new, wanted)?;
     run.begin(console, &first, &[(new.id, node.clone())].into())?;
-    let (mut survey, health) = wait_for_agreement(entry, access)?;
-    report(console, &survey, &health, false);
-    if !health.is_good() {
+    let (mut survey, found) = wait_for_agreement(entry, access)?;
+    report(console, &survey, &found, false);
+    if !found.is_good() {
         return Err(failed(format!("the cluster is not in order: slotproof cluster fix {entry}")));
     }
     let new = Newcomer::ask(Peer::at(node, access)?)?;
@@ -183,8 +183,8 @@ fn meet(
     }
     // Older servers do not show their blacklist, and learn of the node when it ends.
     let joined = within(BLACKLISTED, || {
-        let mut survey = survey.again()?;
-        let known = survey.member(&id).is_some() && Health::of(&mut survey)?.agree();
+        let survey = survey.again()?;
+        let known = survey.member(&id).is_some() && Findings::of_slots(&survey).agree();
         Ok(known && Reading::take(&mut new.peer)?.is_cluster_up() == Some(true))
     })?;
     if !joined {

@@ -6,7 +6,7 @@ use slotproof_model::recipe::membership::Role;
 use slotproof_model::recipe::sighting::{Sighting, Sightings};
 
 use super::Run;
-use crate::admin::audit::{Kind, spread};
+use crate::admin::findings::{Kind, spread};
 use crate::admin::manager::placement::{Placement, Seat};
 use crate::admin::manager::{Console, Event, EventKind};
 use crate::admin::resp::split_address;

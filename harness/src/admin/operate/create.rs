@@ -8,10 +8,11 @@ use slotproof_model::recipe::outcome::Goal;
 use slotproof_model::{Epoch, NodeId, SLOTS, SavedNode, SlotSet};
 
 use super::{Run, change, destroy};
+use crate::admin::audit::check;
 use crate::admin::client::{Access, Peer};
 use crate::admin::manager::layout::{Roles, offending, roles, shares};
 use crate::admin::manager::{
-    Console, JOINING, Member, Newcomer, Survey, accepted, check, ranges_text, set_of, within,
+    Console, JOINING, Member, Newcomer, Survey, accepted, ranges_text, set_of, within,
 };
 use crate::admin::observe::Reading;
 use crate::admin::{Error, Result, failed, readiness};
@@ -96,7 +97,7 @@ pub fn create(console: &mut dyn Console, wanted: &Create, access: &Access) -> Re
         };
         let members = wanted.nodes.iter().map(ask).collect::<Result<_>>()?;
         let entry = wanted.nodes.first().cloned().unwrap_or_default();
-        let mut survey = Survey { entry, access: access.clone(), members, absent: Vec::new() };
+        let mut survey = Survey::of_members(&entry, access, members);
         run.begin_with_all(console, &survey)?;
         form(console, run, &mut survey, wanted)?;
         check(console, &survey.entry, access, false)?;

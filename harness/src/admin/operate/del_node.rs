@@ -52,7 +52,7 @@ pub fn del_node(
 /// reset. If it is a replica, its master still lists its link.
 fn find_forgotten(survey: &mut Survey, node: &str) -> Option<String> {
     let mut addresses = vec![node.to_string()];
-    for master in survey.members.iter_mut().filter(|m| m.is_master()) {
+    for master in survey.masters_mut() {
         addresses.extend(Reading::take(&mut master.peer).unwrap_or_default().replica_addresses());
     }
     addresses.into_iter().filter(|address| survey.find(address).is_none()).find(|address| {

@@ -2,14 +2,13 @@
 //! join. After each of them a node deletes its keys or replaces them, so each follows a fresh
 //! reading of the shard.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use slotproof_model::NodeId;
 use slotproof_model::recipe::membership::{Consent, Step};
 use slotproof_model::recipe::rebuild::Duplicate;
 
 use crate::admin::manager::copies::spare_last_copy;
+use crate::admin::manager::roster::Roster;
 use crate::admin::manager::{Survey, meet, within};
 use crate::admin::observe::Reading;
 use crate::admin::{Result, failed};
@@ -54,17 +53,13 @@ pub(super) fn send(survey: &mut Survey, step: Step, consent: Consent) -> Result<
 
 /// Lets a lone duplicate meet its master, to which it loses its slots and their keys. `judged` has
 /// the readings from before the decision that this loses nothing.
-pub(super) fn give_up_claim(
-    survey: &mut Survey,
-    it: &Duplicate,
-    judged: &BTreeMap<NodeId, Reading>,
-) -> Result<()> {
+pub(super) fn give_up_claim(survey: &mut Survey, it: &Duplicate, judged: &Roster) -> Result<()> {
     // With any other epochs, the master could be the one that deletes its keys.
     let mut is_safe = survey.masters().all(|master| (master.epoch == 0) == (master.id == it.node))
         && survey.member(&it.master).is_some_and(|master| !master.slots.is_empty());
     for id in [it.node, it.master] {
         let now = Reading::of_info(survey.peer(&id)?)?;
-        is_safe &= judged.get(&id).is_some_and(|then| {
+        is_safe &= judged.reading(&id).is_some_and(|then| {
             then.field("run_id") == now.field("run_id")
                 && (id == it.master || now.unsaved_writes() <= then.unsaved_writes())
         });

@@ -19,7 +19,6 @@
 //! The commands for slots are recipes, which are explored before they are sent (`slots.rs`). For each
 //! other step the output says that it was not explored.
 
-use slotproof_model::NodeId;
 use slotproof_model::recipe::membership::Consent;
 use slotproof_model::recipe::outcome::Goal;
 
@@ -29,15 +28,15 @@ use super::misplaced::bring_home;
 use super::moves::{look_again, resume_journals};
 use super::slots::{SlotRepairs, is_up};
 use super::{Run, change, found_jobs};
+use crate::admin::audit::check::{report, report_hidden, report_misplaced};
 use crate::admin::client::Access;
-use crate::admin::manager::health::{report, report_hidden, with_hidden};
-use crate::admin::manager::hidden::Hidden;
+use crate::admin::findings::replicas::{stale_marks, stale_slots, with_lasting_marks};
+use crate::admin::findings::{Findings, Kind, wait_for_agreement};
 use crate::admin::manager::jobs::{Job, Jobs};
 use crate::admin::manager::outside;
-use crate::admin::manager::replicas::close_stale_marks;
 use crate::admin::manager::{
-    Console, Health, JOINING, OpenSlot, Permit, Survey, copies, counted, introduce, left_unfinished,
-    misplaced, moved, not_explored, wait_for_agreement, within,
+    Console, JOINING, Permit, Survey, copies, counted, introduce, left_unfinished, moved, not_explored,
+    within,
 };
 use crate::admin::planner::MoveOptions;
 use crate::admin::{Result, failed};
@@ -93,23 +92,23 @@ pub fn fix(
             run.begin_with_all(console, &first)?;
             run.warn_of_last_copies(console, &first);
         }
-        let (mut survey, mut health) = assemble(console, run, entry, access, options, how)?;
+        let (mut survey, mut found) = assemble(console, run, entry, access, options, how)?;
         run.begin_with_all(console, &survey)?;
         if correct_addresses(console, run, &mut survey, options)? {
-            (survey, health) = look_again(&survey)?;
+            (survey, found) = look_again(&survey)?;
         }
         let names_nodes = !options.other_nodes.is_empty() || !options.new_addresses.is_empty();
         if names_nodes
             && copies::await_reunited(console, &mut survey, &run.before, options.discard_last_copy)?
         {
-            (survey, health) = look_again(&survey)?;
+            (survey, found) = look_again(&survey)?;
         }
         let (jobs, has_cancelled) = found_jobs::cancel(console, &mut survey, how.yes, options.take_back)?;
         if has_cancelled {
-            (survey, health) = look_again(&survey)?;
+            (survey, found) = look_again(&survey)?;
         }
         if jobs.under_way().next().is_some() {
-            only_check(console, &mut survey, &health, &jobs, options)?;
+            only_check(console, &mut survey, &found, &jobs, options)?;
             if !options.other_nodes.is_empty() {
                 jobs.refuse(&survey, |_| true)
                     .map_err(|e| failed(format!("no role was changed, because {e}")))?;
@@ -118,7 +117,7 @@ pub fn fix(
             return Ok("No slot needs a repair. The jobs that are under way go on.".into());
         }
         run.require(Goal::InOrder);
-        repair(console, (survey, health), &jobs, options, how)?;
+        repair(console, survey, &jobs, options, how)?;
         healing.finish(console, run)
     })
 }
@@ -126,14 +125,14 @@ pub fn fix(
 /// Makes the repairs in their order, while no job is under way.
 fn repair(
     console: &mut dyn Console,
-    (survey, health): (Survey, Health),
+    mut survey: Survey,
     jobs: &Jobs,
     options: &FixOptions,
     how: &MoveOptions,
 ) -> Result<()> {
-    let (mut survey, mut health, mut hidden) = with_hidden((survey, health))?;
+    let mut found = with_hidden(&mut survey)?;
     survey.last_databases()?;
-    report(console, &survey, &health, options.search_multiple_owners);
+    report(console, &survey, &found, options.search_multiple_owners);
     if let Some(text) = left_unfinished(&mut survey)? {
         let other =
             "To use these nodes without the others, assign the missing slots with CLUSTER ADDSLOTSRANGE";
@@ -143,7 +142,7 @@ fn repair(
         survey.is_no_lone_shard()?;
     }
     let away: Vec<String> = survey.missed().map(|absent| absent.why.to_string()).collect();
-    if !away.is_empty() && !health.is_good() && !options.with_unreachable_masters {
+    if !away.is_empty() && !found.is_good() && !options.with_unreachable_masters {
         return Err(failed(format!(
             "*** Fixing slots is dangerous, because there is no answer from {}: {}\n{}. slotproof cluster info says why no replica \
              has replaced a master. With --fix-with-unreachable-masters the slots of such a master are given to others, and its keys are lost",
@@ -152,69 +151,64 @@ fn repair(
             survey.ways_back()
         )));
     }
-    let unexplained = health.shared.iter().filter(|(slot, _)| open_slot(&health, **slot).is_none());
-    let unexplained: Vec<(u16, Vec<NodeId>)> =
-        unexplained.map(|(slot, owners)| (*slot, owners.clone())).collect();
-    if let ([(slot, owners), ..], false) = (&unexplained[..], options.search_multiple_owners) {
-        let owners = owners.iter().map(|id| survey.called(id)).collect::<Vec<_>>().join(" and ");
+    let open = survey.marked_slots();
+    let shared = found.of(Kind::SlotWithSeveralOwners).filter_map(|it| it.slot);
+    let unexplained = Vec::from_iter(shared.filter(|slot| open.binary_search(slot).is_err()));
+    if let ([slot, ..], false) = (&unexplained[..], options.search_multiple_owners) {
+        let owners =
+            survey.claimants(*slot).iter().map(|id| survey.called(id)).collect::<Vec<_>>().join(" and ");
         return Err(failed(format!(
             "{} slots have several owners, for example slot {slot}: {owners}. When they hear of each other, all but one delete its keys. \
              Use --search-multiple-owners to move the keys to one of them first",
             unexplained.len()
         )));
     }
-    if survey.masters().any(|m| hidden.at(&m.id).next().is_some()) {
+    if survey.masters().any(|m| !m.facts.located.is_empty()) {
         not_explored(console, "opening each slot for a moment, to find hidden keys");
     }
-    copies::none_ahead_of_repair(&survey, &health)?;
+    copies::none_ahead_of_repair(&survey)?;
     let mut slots = SlotRepairs::new(how, options);
     if !unexplained.is_empty() {
-        let shared: Vec<u16> = unexplained.iter().map(|(slot, _)| *slot).collect();
-        slots.several_owners(console, &mut survey, &health, &hidden, &shared)?;
-        (survey, health, hidden) = with_hidden(look_again(&survey)?)?;
+        slots.several_owners(console, &mut survey, &unexplained)?;
+        found = after_repair(&mut survey)?;
     }
-    if !health.strangers.is_empty() {
+    if found.has(Kind::Stranger) {
         not_explored(console, "introducing nodes to each other");
-        introduce(console, &mut survey, &health.strangers)?;
-        (survey, health, hidden) = with_hidden(look_again(&survey)?)?;
+        introduce(console, &mut survey)?;
+        found = after_repair(&mut survey)?;
     }
-    if !health.masterless.is_empty() {
+    if found.has(Kind::ShardWithoutMaster) {
         not_explored(console, "giving a shard a master");
-        super::promote::promote(console, &mut survey, &health.masterless, how.yes)?;
-        (survey, health, hidden) = with_hidden(look_again(&survey)?)?;
+        let shards = Vec::from_iter(found.of(Kind::ShardWithoutMaster).map(|it| it.ids.clone()));
+        super::promote::promote(console, &mut survey, &shards, how.yes)?;
+        found = after_repair(&mut survey)?;
     }
-    if !health.uncovered.is_empty() {
-        slots.cover(console, &mut survey, &health, &hidden, options.with_unreachable_masters)?;
-        (survey, health, hidden) = with_hidden(look_again(&survey)?)?;
+    if found.has(Kind::SlotWithoutOwner) {
+        slots.cover(console, &mut survey, options.with_unreachable_masters)?;
+        found = after_repair(&mut survey)?;
     }
     if resume_journals(console, &survey, options.take_back, &mut slots.doubts)? {
-        (survey, health, hidden) = with_hidden(look_again(&survey)?)?;
+        found = after_repair(&mut survey)?;
     }
-    if !health.open.is_empty() {
-        slots.open_slots(
-            console,
-            &mut survey,
-            &health,
-            (options.take_back, options.with_unreachable_masters),
-        )?;
-        (survey, health, hidden) = with_hidden(look_again(&survey)?)?;
+    if found.has(Kind::OpenSlot) {
+        slots.open_slots(console, &mut survey, (options.take_back, options.with_unreachable_masters))?;
+        found = after_repair(&mut survey)?;
     }
-    if !health.disagreements.is_empty() {
-        slots.views(console, &mut survey, &health)?;
-        (survey, health, hidden) = with_hidden(look_again(&survey)?)?;
+    if found.has(Kind::DifferentOwners) {
+        slots.views(console, &mut survey)?;
+        found = after_repair(&mut survey)?;
     }
-    let strays = misplaced::find(&mut survey, &health.open, &hidden)?;
+    let strays = report_misplaced(console, &mut survey)?;
     if !strays.is_empty() {
-        bring_home(console, &mut survey, &health, &mut slots, &strays)?;
+        bring_home(console, &mut survey, &mut slots, &strays)?;
         resume_journals(console, &survey, true, &mut slots.doubts)?;
-        (survey, health, hidden) = with_hidden(look_again(&survey)?)?;
+        found = after_repair(&mut survey)?;
     }
-    close_stale_marks(console, &mut survey)?;
+    close_stale_marks(console, &survey)?;
     console.step(format_args!("Checking the result."));
-    report(console, &survey, &health, options.search_multiple_owners);
-    let strays = misplaced::find(&mut survey, &health.open, &hidden)?;
-    misplaced::report(console, &survey, &strays);
-    if !health.is_good() || !strays.is_empty() {
+    report(console, &survey, &found, options.search_multiple_owners);
+    let strays = report_misplaced(console, &mut survey)?;
+    if !found.is_good() || !strays.is_empty() {
         return Err(failed("the cluster is still not in order: see above"));
     }
     outside::no_unused_backup(&mut survey)?;
@@ -241,15 +235,14 @@ fn repair(
 fn only_check(
     console: &mut dyn Console,
     survey: &mut Survey,
-    health: &Health,
+    found: &Findings,
     jobs: &Jobs,
     options: &FixOptions,
 ) -> Result<()> {
-    report(console, survey, health, options.search_multiple_owners);
-    let strays = misplaced::find(survey, &health.open, &Hidden::default())?;
-    misplaced::report(console, survey, &strays);
+    report(console, survey, found, options.search_multiple_owners);
+    let strays = report_misplaced(console, survey)?;
     let hides_keys = report_hidden(console, survey)?;
-    if !health.is_good()
+    if !found.is_good()
         || !strays.is_empty()
         || hides_keys
         || options.take_back
@@ -269,7 +262,7 @@ fn assemble(
     access: &Access,
     options: &FixOptions,
     how: &MoveOptions,
-) -> Result<(Survey, Health)> {
+) -> Result<(Survey, Findings)> {
     let has_moved = !options.new_addresses.is_empty();
     let permit = Permit { yes: how.yes, has_option: options.accept_old_files };
     if has_moved {
@@ -297,6 +290,39 @@ fn assemble(
     wait_for_agreement(entry, access)
 }
 
-fn open_slot(health: &Health, slot: u16) -> Option<&OpenSlot> {
-    health.open.binary_search_by_key(&slot, |open| open.slot).ok().map(|at| &health.open[at])
+/// Locates the keys that masters hide, and returns the findings about slots with these keys.
+fn with_hidden(survey: &mut Survey) -> Result<Findings> {
+    survey.locate_hidden()?;
+    Ok(Findings::of_slots(survey))
+}
+
+/// Like [`with_hidden`], for a new survey in place of this one.
+fn after_repair(survey: &mut Survey) -> Result<Findings> {
+    (*survey, _) = look_again(survey)?;
+    with_hidden(survey)
+}
+
+/// Closes the slots that are open only at replicas. A replica refuses SETSLOT, so its master gets
+/// the command and passes it on. At the master it changes nothing.
+///
+/// # Errors
+/// When a master refuses, or a slot stays open.
+pub(super) fn close_stale_marks(console: &mut dyn Console, survey: &Survey) -> Result<()> {
+    let Some(mut now) = with_lasting_marks(survey)? else { return Ok(()) };
+    for marks in stale_marks(&now) {
+        console.step(format_args!("Sending CLUSTER SETSLOT STABLE, because {marks}."));
+        not_explored(console, "closing slots at a replica");
+        let Some((master, slots)) = now.member(&marks.ids[0]).and_then(|it| stale_slots(&now, it)) else {
+            continue;
+        };
+        for slot in slots {
+            now.peer(&master)?.command(&["CLUSTER", "SETSLOT", &slot.to_string(), "STABLE"])?;
+        }
+    }
+    match with_lasting_marks(&now)?.iter().flat_map(stale_marks).next() {
+        Some(marks) => {
+            Err(failed(format!("{marks}. Run this command again when it has a link, or replace it")))
+        }
+        None => Ok(()),
+    }
 }

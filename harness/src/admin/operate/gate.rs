@@ -8,10 +8,11 @@ use slotproof_model::{NodeId, Slot};
 
 use super::owners::node_timeout;
 use crate::admin::client::Access;
+use crate::admin::findings::{Finding, Findings, Kind};
 use crate::admin::manager::{AGREEMENT, Console, Member, Move, Survey, copies, jobs, quote, set_of, within};
 use crate::admin::observe::{Checked, LargeKeys};
 use crate::admin::planner::{AcceptedRisks, MoveOptions, PlanFirst};
-use crate::admin::readiness::{self, Filling, Lack, NextMove, Readiness, Reason};
+use crate::admin::readiness::{self, Filling, NextMove};
 use crate::admin::{Error, Result, failed};
 
 /// The time limit for one reply. A node that stands still is asked again, so this can be short.
@@ -93,10 +94,10 @@ impl Gate {
     ) -> Result<()> {
         let pairs: BTreeSet<[NodeId; 2]> = moves.iter().map(|it| [it.from, it.to]).collect();
         // Beside a dead replica the plan takes another way than the hand-over.
-        let counts = |reason: &Reason| {
-            reason.is_transient() && reason.lack != Lack::Dead && reason.concerns(may_be_atomic)
+        let counts = |reason: &Finding| {
+            reason.is_transient() && reason.kind != Kind::Dead && reason.concerns(may_be_atomic)
         };
-        if self.scope == Scope::All && readiness::of_pairs(survey, &pairs).reasons.iter().any(counts) {
+        if self.scope == Scope::All && readiness::of_pairs(survey, &pairs).all.iter().any(counts) {
             self.pass(console, "No slot was moved", &counts, &mut |now| Ok(readiness::of_pairs(now, &pairs)))
                 .map_err(Error::before_first_step)?;
             *survey = survey.again()?;
@@ -170,7 +171,7 @@ impl Gate {
         let (scope, mut filling) = (self.scope, Filling::default());
         let accepts_evictions = self.accepts_evictions;
         let (large_keys, mut cleared) = (self.large_keys.clone(), 0);
-        let counts = |reason: &Reason| match scope {
+        let counts = |reason: &Finding| match scope {
             _ if accepts_evictions && reason.is_eviction() => false,
             Scope::All => reason.concerns(is_atomic),
             Scope::Lasting => !reason.is_transient(),
@@ -186,7 +187,7 @@ impl Gate {
                 .member(&pair[1])
                 .is_some_and(|target| slots.iter().all(|slot| target.slots.contains(Slot::new(*slot))))
             {
-                return Ok(Readiness::default());
+                return Ok(Findings::default());
             }
             if scope == Scope::HandOver {
                 return Ok(readiness::of_pairs(now, &[pair].into()));
@@ -208,48 +209,48 @@ impl Gate {
         &mut self,
         console: &mut dyn Console,
         outcome: &str,
-        counts: &dyn Fn(&Reason) -> bool,
-        ask: &mut dyn FnMut(&mut Survey) -> Result<Readiness>,
+        counts: &dyn Fn(&Finding) -> bool,
+        ask: &mut dyn FnMut(&mut Survey) -> Result<Findings>,
     ) -> Result<bool> {
         let (begun, mut told) = (Instant::now(), Vec::new());
         loop {
             let is_fresh = self.survey.is_none();
             let mut survey = self.survey.take().map_or_else(|| self.look(), Ok)?;
             let mut awaited = Vec::new();
-            let (lack, why) = match ask(&mut survey) {
-                Ok(Readiness { mut reasons, .. }) => {
+            let (kind, why) = match ask(&mut survey) {
+                Ok(Findings { all: mut reasons }) => {
                     reasons.retain(|reason| reason.stops_change() && counts(reason));
                     reasons.retain(|reason| !self.accepted.covers(reason));
                     if reasons.is_empty() {
                         self.survey = Some(survey);
                         return Ok(!told.is_empty());
                     }
-                    awaited.extend(reasons.iter().map(|reason| reason.node));
+                    awaited.extend(reasons.iter().flat_map(|reason| &reason.ids));
                     // A transient obstacle can be the cause of the other reasons.
                     match reasons.iter().find(|reason| reason.is_transient()) {
-                        Some(first) => (Some(first.lack), first.to_string()),
+                        Some(first) => (Some(first.kind), first.to_string()),
                         None => {
-                            (None, Vec::from_iter(reasons.iter().map(Reason::to_string)).join(".\nAlso, "))
+                            (None, Vec::from_iter(reasons.iter().map(Finding::to_string)).join(".\nAlso, "))
                         }
                     }
                 }
-                Err(e) => (Some(Lack::Silent), e.to_string()),
+                Err(e) => (Some(Kind::Silent), e.to_string()),
             };
             if !is_fresh {
                 continue;
             }
             is_worth_waiting(&survey, &awaited).map_err(|e| failed(format!("{outcome}, because {e}")))?;
             let has_time =
-                |lack: &Lack| !told.contains(lack) || begun.elapsed() < self.limit(&mut survey, *lack);
-            let Some(lack) = lack.filter(has_time) else {
+                |kind: &Kind| !told.contains(kind) || begun.elapsed() < self.limit(&mut survey, *kind);
+            let Some(kind) = kind.filter(has_time) else {
                 return Err(failed(format!("{outcome}, because {why}")));
             };
             // Until slots move, Ctrl-C ends the process at once. A call of `stopped` would change that.
             if self.pair.is_some() && console.stopped() {
                 return Err(Error::Interrupted(format!("stopped: {outcome}")));
             }
-            if !told.contains(&lack) {
-                told.push(lack);
+            if !told.contains(&kind) {
+                told.push(kind);
                 console.say(format_args!("The next step waits, because {why}."));
             }
             std::thread::park_timeout(PAUSE);
@@ -257,12 +258,12 @@ impl Gate {
     }
 
     /// Returns how long a transient obstacle may last.
-    fn limit(&self, survey: &mut Survey, lack: Lack) -> Duration {
-        self.stall_time.min(match lack {
-            Lack::Copying => self.stall_time,
-            Lack::Silent | Lack::Dead | Lack::Unsaved => node_timeout(survey),
+    fn limit(&self, survey: &mut Survey, kind: Kind) -> Duration {
+        self.stall_time.min(match kind {
+            Kind::Copying => self.stall_time,
+            Kind::Silent | Kind::Dead | Kind::Unsaved => node_timeout(survey),
             // A failover takes the node timeout, and an election. There may be a second election.
-            Lack::NoMaster | Lack::Down => node_timeout(survey).saturating_mul(4) + LINK_LIMIT,
+            Kind::NoMaster | Kind::ClusterDown => node_timeout(survey).saturating_mul(4) + LINK_LIMIT,
             _ => node_timeout(survey).max(LINK_LIMIT),
         })
     }

@@ -12,15 +12,15 @@ use slotproof_model::recipe::sighting::{had_none_ahead, should_take_over};
 use super::owners::node_timeout;
 use super::{FixOptions, Run, add_node, del_node, destroy, failover, newer_replicas, rebuild, synchronise};
 use crate::admin::audit::cure::{self, Cure};
-use crate::admin::audit::has_outdated_address;
 use crate::admin::audit::verdict::{self, Demand};
 use crate::admin::client::{Access, Peer};
+use crate::admin::findings::addresses::has_outdated_address;
+use crate::admin::findings::wait_for_agreement;
 use crate::admin::manager::outside::let_in_named;
 use crate::admin::manager::roster::Roster;
 use crate::admin::manager::sightings::Addresses;
 use crate::admin::manager::{
-    Console, JOINING, Member, Permit, Survey, Way, accepted, copies, moved, not_explored, replicas,
-    wait_for_agreement, within,
+    Console, JOINING, Member, Permit, Survey, Way, accepted, copies, moved, not_explored, within,
 };
 use crate::admin::{Error, Result, failed, readiness};
 
@@ -82,7 +82,7 @@ impl<'a> Healing<'a> {
         let patience = recovery_time(&mut Survey::of_members(&self.entry, self.access, vec![entry]));
         let audit = verdict::lasting(&self.entry, self.access, demand, patience.min(JOINING))?;
         run.unchecked.extend(audit.unanswered.iter().map(|text| format!("Not checked: {text}.")));
-        let findings = audit.report.findings;
+        let findings = audit.findings;
         findings.iter().for_each(|it| console.event(&it.brief()));
         run.is_audited = true;
         run.doubts.extend(verdict::doubts(&findings));
@@ -277,7 +277,7 @@ impl<'a> Healing<'a> {
         let leaving = Vec::from_iter(steps.iter().map(|step| Step::Reset(step.nodes()[0])));
         readiness::after_steps(&mut survey, &leaving)?.into_warnings()?;
         for [replica, master] in steps.iter().map(|step| step.nodes()) {
-            if let Some(why) = replicas::refused_login(&mut survey, replica, master) {
+            if let Some(why) = survey.refused_login(replica, master) {
                 return Err(failed(format!("no replica is moved, because it would get no data: {why}")));
             }
         }

@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use slotproof_model::recipe::{Command, Step};
 
 use super::slots::SlotRepairs;
-use crate::admin::manager::misplaced::{FOUND_AGAIN, Misplaced, report};
+use crate::admin::findings::Finding;
+use crate::admin::findings::keys::FOUND_AGAIN;
 use crate::admin::manager::troubles::Holders;
-use crate::admin::manager::{Console, Health, Move, Permit, Survey, counted, set_of};
+use crate::admin::manager::{Console, Move, Permit, Survey, counted, set_of};
 use crate::admin::reshard::{Gathered, MoveStep, Transport};
 use crate::admin::{Error, Result, failed};
 
@@ -24,12 +25,10 @@ pub(super) const CONSENT: &str = "To accept that deleted keys may come back, add
 pub(super) fn bring_home(
     console: &mut dyn Console,
     survey: &mut Survey,
-    health: &Health,
     slots: &mut SlotRepairs<'_>,
-    all: &[Misplaced],
+    all: &[Finding],
 ) -> Result<()> {
-    report(console, survey, all);
-    let keys = counted(all.iter().map(|m| m.keys).fold(0, usize::saturating_add), "key");
+    let keys = counted(all.iter().filter_map(|it| it.keys).fold(0, usize::saturating_add), "key");
     // A cancelled import leaves keys that only this node has. A lost reply to MIGRATE leaves copies
     // of keys that clients may have deleted since.
     console.say(format_args!("{FOUND_AGAIN}"));
@@ -39,13 +38,14 @@ pub(super) fn bring_home(
         return Err(failed(format!("not brought to the owners of their slots: {keys}. {CONSENT}")));
     }
     let (mut keys, mut moves) = (Holders::new(), BTreeMap::new());
-    for found @ &Misplaced { slot, holder, .. } in all {
-        let to =
-            found.owner.ok_or_else(|| failed(format!("slot {slot} has lost its owner in the meantime")))?;
-        keys.entry(slot).or_default().push((holder, found.keys));
+    for (holder, slot, count) in all.iter().filter_map(|it| Some((it.ids[0], it.slot?, it.keys?))) {
+        let [to] = survey.claimants(slot)[..] else {
+            return Err(failed(format!("slot {slot} has lost its owner in the meantime")));
+        };
+        keys.entry(slot).or_default().push((holder, count));
         moves.insert(slot, Move { slot, from: holder, to });
     }
-    let mut operator = slots.look(survey, health, keys)?;
+    let mut operator = slots.look(survey, keys)?;
     let (mut left, count) = (BTreeMap::new(), moves.len());
     for (done, it) in moves.values().enumerate() {
         let (repair, mut gathered) = (slots.checked(console, it.slot, it.to), Gathered::default());

@@ -13,13 +13,14 @@ use super::gate::Gate;
 use super::kept::{read_back, with_doubts};
 use super::tally::Tally;
 use super::{Run, answered, change, found_jobs};
+use crate::admin::audit::check::report;
 use crate::admin::client::Access;
+use crate::admin::findings::{Findings, wait_for_agreement};
 use crate::admin::manager::choose::{self, all_sources, master, number, taken, unknown};
-use crate::admin::manager::health::report;
 use crate::admin::manager::shell::quote;
 use crate::admin::manager::{
-    Console, Health, MAX_LISTED_SLOTS, Member, Move, OpenSlot, Progress, Rebalance, Reshard, Survey,
-    accepted, counted, is_doubt, jobs, ranges_text, set_of, wait_for_agreement,
+    Console, MAX_LISTED_SLOTS, Member, Move, OpenSlot, Progress, Rebalance, Reshard, Survey, accepted,
+    counted, is_doubt, jobs, ranges_text, set_of,
 };
 use crate::admin::observe::{Checked, Reading};
 use crate::admin::planner::{self, Choice, MoveOptions, MoveTerms, PlanFirst, Strategy};
@@ -284,18 +285,19 @@ fn put_in_order(
     options.wanted()?;
     // Any open slot is finished below, and must not belong to a run that is still at work.
     run.begin_with_all(console, &Survey::take(entry, access)?)?;
-    let (mut survey, mut health) = wait_for_agreement(entry, access)?;
+    let (mut survey, mut found) = wait_for_agreement(entry, access)?;
     survey.last_databases()?;
-    report(console, &survey, &health, false);
+    report(console, &survey, &found, false);
     if found_jobs::wait_for(console, &mut survey, options.yes, options.stall_time)? {
-        (survey, health) = look_again(&survey)?;
+        (survey, found) = look_again(&survey)?;
     }
     let mut doubts = Vec::new();
     if resume_journals(console, &survey, false, &mut doubts)? {
-        (survey, health) = look_again(&survey)?;
+        (survey, found) = look_again(&survey)?;
     }
-    let unfinished: Vec<Move> = health.open.iter().filter_map(finishable).collect();
-    if !unfinished.is_empty() && unfinished.len() == health.open.len() {
+    let open = survey.open_slots();
+    let unfinished: Vec<Move> = open.iter().filter_map(finishable).collect();
+    if !unfinished.is_empty() && unfinished.len() == open.len() {
         console.step(format_args!("{} open slots must be finished before {what}.", unfinished.len()));
         let question = "Do you want to finish these moves (yes/no)? ";
         if !accepted(console, options.yes, question)? {
@@ -312,9 +314,9 @@ fn put_in_order(
         )
         // The moves that were asked for are not made, so a doubt becomes a failure.
         .map_err(|e| if is_doubt(&e) { failed(e.to_string()) } else { e })?;
-        (survey, health) = wait_for_agreement(entry, access)?;
+        (survey, found) = wait_for_agreement(entry, access)?;
     }
-    let good = health.is_covered();
+    let good = found.is_covered();
     match survey.absent.iter().find(|a| a.is_master) {
         Some(absent) => {
             Err(failed(format!("*** Please fix your cluster problems before {what}: {}", absent.why)))
@@ -674,6 +676,6 @@ fn sources(
 }
 
 /// Surveys the cluster again after a repair.
-pub(super) fn look_again(survey: &Survey) -> Result<(Survey, Health)> {
+pub(super) fn look_again(survey: &Survey) -> Result<(Survey, Findings)> {
     wait_for_agreement(&survey.entry, &survey.access)
 }

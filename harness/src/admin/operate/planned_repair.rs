@@ -4,13 +4,13 @@ use std::ops::ControlFlow;
 
 use slotproof_model::recipe::outcome::Goal;
 
+use super::fix::close_stale_marks;
 use super::heal::{Healing, correct_addresses};
 use super::kept::{read_back, with_doubts};
 use super::misplaced::CONSENT;
 use super::moves::resume_journals;
 use super::{FixOptions, change};
 use crate::admin::client::Access;
-use crate::admin::manager::replicas::close_stale_marks;
 use crate::admin::manager::{self, Console, Permit, Survey, accepted, quote};
 use crate::admin::planner::{Limits, Sight, examine};
 use crate::admin::reshard::{Gathered, Keep, Operator, Transport};
@@ -60,7 +60,7 @@ fn repair(
     for _ in 0..MAX_ROUNDS {
         let (mut survey, repair) = examine(entry, access, limits, Sight::MayOpenSlots)?;
         // The keys of a journal can be delivered only while their slot is open.
-        if repair.strangers.is_empty()
+        if repair.introductions.is_empty()
             && repair.new_masters.is_empty()
             && !std::mem::replace(&mut has_read_journals, true)
             && resume_journals(console, &survey, false, doubts)?
@@ -68,7 +68,7 @@ fn repair(
             continue;
         }
         if repair.is_healthy() {
-            close_stale_marks(console, &mut survey)?;
+            close_stale_marks(console, &survey)?;
             doubts.extend(read_back(console, &survey, false)?);
             return Ok(());
         }
@@ -92,8 +92,8 @@ fn repair(
         if !yes {
             return Err(failed("nothing was done"));
         }
-        if !repair.strangers.is_empty() {
-            manager::introduce(console, &mut survey, &repair.strangers)?;
+        if !repair.introductions.is_empty() {
+            manager::introduce(console, &mut survey)?;
             continue;
         }
         if !repair.new_masters.is_empty() {

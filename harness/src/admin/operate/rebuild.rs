@@ -7,8 +7,9 @@ use slotproof_model::{NodeId, Slot, SlotSet};
 
 use super::{Run, destroy, fingerprint};
 use crate::admin::audit::cure::Cure;
+use crate::admin::findings::Findings;
 use crate::admin::manager::roster::Roster;
-use crate::admin::manager::{Console, Health, JOINING, Member, Survey, meet, set_of, within};
+use crate::admin::manager::{Console, JOINING, Member, Survey, meet, set_of, within};
 use crate::admin::{Error, Result, failed};
 
 /// Fails unless the master has had all writes of the duplicate, or has equal keys.
@@ -100,7 +101,7 @@ pub(super) fn demote(run: &mut Run, roster: &Roster, mut survey: Survey, it: &Du
     }
     survey = survey.again()?;
     survey.members.push(ask_lone(roster, &it.node)?);
-    destroy::give_up_claim(&mut survey, it, &roster.readings)?;
+    destroy::give_up_claim(&mut survey, it, roster)?;
     run.intent.retired.insert(it.node);
     await_joining(&mut survey, |now| now.member(&it.node).is_some_and(|node| node.slots.is_empty()))?;
     match survey.member(&it.node).and_then(|node| node.master) {
@@ -128,7 +129,7 @@ fn add_slots(node: &mut Member, slots: &SlotSet) -> Result<()> {
 fn await_joining(survey: &mut Survey, has_joined: impl Fn(&Survey) -> bool) -> Result<()> {
     let is_done = within(JOINING, || {
         *survey = survey.again()?;
-        Ok(has_joined(survey) && Health::seen(survey).agree())
+        Ok(has_joined(survey) && Findings::of_slots(survey).agree())
     })?;
     is_done.then_some(()).ok_or_else(|| {
         failed(format!(

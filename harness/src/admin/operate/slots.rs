@@ -13,11 +13,11 @@ use super::halfway::Halfway;
 use super::kept::with_doubts;
 use super::misplaced::left;
 use super::moves::{operator, show_warnings, step, stopped};
-use crate::admin::manager::hidden::Hidden;
-use crate::admin::manager::troubles::{Holders, holders, masters, troubles};
+use crate::admin::findings::Findings;
+use crate::admin::manager::troubles::{Holders, masters, troubles};
 use crate::admin::manager::{
-    AGREEMENT, Console, Health, Move, Survey, accepted, forgotten, masterless, not_explored, ranges_text,
-    set_of, within,
+    AGREEMENT, Console, Move, Survey, accepted, forgotten, masterless, not_explored, ranges_text, set_of,
+    within,
 };
 use crate::admin::planner::{CheckedRepair, Checker, MoveOptions, PlanFirst};
 use crate::admin::reshard::{Gathered, MoveStep, Operator, Transport};
@@ -56,11 +56,11 @@ impl<'a> SlotRepairs<'a> {
     }
 
     /// Reads the troubles of a survey in which these keys were counted. Returns an operator for it.
-    pub(super) fn look(&mut self, survey: &mut Survey, health: &Health, keys: Holders) -> Result<Operator> {
+    pub(super) fn look(&mut self, survey: &mut Survey, keys: Holders) -> Result<Operator> {
         self.troubles =
             troubles(survey, |slot| keys.get(&slot).into_iter().flatten().map(|(id, _)| *id).collect());
         self.keys = keys;
-        let (masters, broken) = (masters(survey, health), set_of(self.troubles.keys().copied()));
+        let (masters, broken) = (masters(survey), set_of(self.troubles.keys().copied()));
         self.checker.look(survey, masters, broken)?;
         operator(survey, self.how)
     }
@@ -108,12 +108,10 @@ impl<'a> SlotRepairs<'a> {
         &mut self,
         console: &mut dyn Console,
         survey: &mut Survey,
-        health: &Health,
-        hidden: &Hidden,
         slots: &[u16],
     ) -> Result<()> {
-        let keys = holders(survey, hidden, slots)?;
-        let mut operator = self.look(survey, health, keys)?;
+        let keys = count(survey, slots)?;
+        let mut operator = self.look(survey, keys)?;
         for (done, slot) in slots.iter().enumerate() {
             console.step(format_args!("Fixing multiple owners for slot {slot}..."));
             self.gather(console, survey, &mut operator, *slot, (done, slots.len()))?;
@@ -127,12 +125,10 @@ impl<'a> SlotRepairs<'a> {
         &mut self,
         console: &mut dyn Console,
         survey: &mut Survey,
-        health: &Health,
-        hidden: &Hidden,
         gives_up_masters: bool,
     ) -> Result<()> {
         console.step(format_args!("Fixing slots coverage..."));
-        let keys = holders(survey, hidden, &health.uncovered.iter().map(u16::from).collect::<Vec<_>>())?;
+        let keys = count(survey, &survey.uncovered().iter().map(u16::from).collect::<Vec<_>>())?;
         let mut groups: [Vec<u16>; 3] = Default::default();
         keys.iter().for_each(|(slot, held)| groups[held.len().min(2)].push(*slot));
         let keyless = set_of(groups[0].iter().copied());
@@ -146,7 +142,7 @@ impl<'a> SlotRepairs<'a> {
         if self.how.yes && !has_consent && forgotten::needs_consent(survey, &keyless) {
             return Err(failed(forgotten::CONSENT));
         }
-        let mut operator = self.look(survey, health, keys)?;
+        let mut operator = self.look(survey, keys)?;
         let mut sizes: BTreeMap<NodeId, usize> = survey.masters().map(|m| (m.id, m.slots.len())).collect();
         let mut declined = false;
         let texts = [
@@ -192,17 +188,17 @@ impl<'a> SlotRepairs<'a> {
         &mut self,
         console: &mut dyn Console,
         survey: &mut Survey,
-        health: &Health,
         (take_back, without_absent): (bool, bool),
     ) -> Result<()> {
-        let keys = health.open.iter().map(|open| (open.slot, open.keys.clone())).collect();
-        let mut operator = self.look(survey, health, keys)?;
+        let open = survey.open_slots();
+        let keys = open.iter().map(|open| (open.slot, open.keys.clone())).collect();
+        let mut operator = self.look(survey, keys)?;
         if without_absent {
             operator.give_up_absent_masters();
         }
         // A master moves no keys while it considers the cluster down because of any slot.
         let mut was_told = self.closed_views(console, survey, &mut operator)?;
-        let owned = health.open.iter().filter_map(|open| Some((open.slot, *open.owners.first()?)));
+        let owned = open.iter().filter_map(|open| Some((open.slot, *open.owners.first()?)));
         for ((trouble, _), slots) in self.alike(owned) {
             let corrections = trouble.corrections(&self.checker.masters);
             was_told |=
@@ -211,8 +207,8 @@ impl<'a> SlotRepairs<'a> {
         if was_told {
             within(AGREEMENT, || is_up(survey))?;
         }
-        let (all, mut halfway) = (health.open.len(), Halfway::new(self.how, take_back));
-        for (done, open) in health.open.iter().enumerate() {
+        let (all, mut halfway) = (open.len(), Halfway::new(self.how, take_back));
+        for (done, open) in open.iter().enumerate() {
             let slot = open.slot;
             console.step(format_args!("Fixing open slot {slot}"));
             let called = |ids: &[(NodeId, NodeId)]| {
@@ -254,15 +250,10 @@ impl<'a> SlotRepairs<'a> {
     }
 
     /// Corrects the views of masters where gossip could not.
-    pub(super) fn views(
-        &mut self,
-        console: &mut dyn Console,
-        survey: &mut Survey,
-        health: &Health,
-    ) -> Result<()> {
-        let mut operator = self.look(survey, health, Holders::new())?;
+    pub(super) fn views(&mut self, console: &mut dyn Console, survey: &mut Survey) -> Result<()> {
+        let mut operator = self.look(survey, Holders::new())?;
         if self.closed_views(console, survey, &mut operator)? {
-            within(AGREEMENT, || Ok(Health::of(&mut survey.again()?)?.agree()))?;
+            within(AGREEMENT, || Ok(Findings::of_slots(&survey.again()?).agree()))?;
         }
         Ok(())
     }
@@ -347,6 +338,12 @@ impl<'a> SlotRepairs<'a> {
     }
 }
 
+/// Counts the keys of these slots at each master. Each slot has an entry.
+fn count(survey: &mut Survey, slots: &[u16]) -> Result<Holders> {
+    survey.count_keys(slots)?;
+    Ok(slots.iter().map(|slot| (*slot, survey.holders(*slot))).collect())
+}
+
 /// Sends commands that correct views, and prints them. Returns whether there were any.
 fn tell(
     console: &mut dyn Console,
@@ -368,7 +365,7 @@ fn tell(
 
 /// Whether all masters that answer serve clients.
 pub(super) fn is_up(survey: &mut Survey) -> Result<bool> {
-    for member in survey.members.iter_mut().filter(|m| m.is_master()) {
+    for member in survey.masters_mut() {
         let info = member.peer.text(&["CLUSTER", "INFO"])?;
         if !info.lines().any(|l| l.trim() == "cluster_state:ok") {
             return Ok(false);

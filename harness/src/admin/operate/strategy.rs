@@ -1,9 +1,9 @@
 //! Finds out whether the nodes allow the way of moving slots that the options ask for.
 
-use crate::admin::manager::{Console, Move, Survey, jobs};
+use crate::admin::manager::{Console, Move, Survey};
 use crate::admin::observe::Reading;
 use crate::admin::planner::{MoveOptions, PlanFirst, Strategy};
-use crate::admin::{Result, failed};
+use crate::admin::{Result, failed, readiness};
 
 impl MoveOptions {
     /// Like [`Self::wanted`], and leaves out an atomic migration that the nodes would refuse.
@@ -21,7 +21,7 @@ impl MoveOptions {
             return Ok(wanted);
         }
         let mut doubts = Vec::new();
-        let obstacle = jobs::obstacle(survey, moves, &mut doubts)?;
+        let obstacle = readiness::obstacle_to_jobs(survey, moves, &mut doubts)?;
         // A plan has these warnings too.
         if self.plan_first == PlanFirst::Nothing {
             doubts.iter().for_each(|doubt| console.warn(format_args!("{doubt}.")));

@@ -4,7 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use crate::admin::Result;
-use crate::admin::readiness::{Lack, Readiness, Reason, Weight};
+use crate::admin::findings::{Finding, Findings, Kind, Weight};
 
 /// A cause for which a change is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,17 +47,21 @@ pub struct AcceptedRisks(u16);
 
 impl Risk {
     /// Returns the risk for which a check stops a change. Evictions have their own option.
-    fn of(reason: &Reason) -> Option<Self> {
-        Some(match reason.lack {
+    fn of(reason: &Finding) -> Option<Self> {
+        Some(match reason.kind {
             _ if !reason.stops_change() => return None,
             _ if reason.lacks_answer() => Self::Unchecked,
             _ if reason.is_eviction() => return None,
-            Lack::Users => Self::Users,
-            Lack::Commands | Lack::Functions => Self::Commands,
-            Lack::LargeKey => Self::LargeKeys,
-            Lack::Room => Self::Room,
-            Lack::Data => Self::Data,
-            Lack::Silent | Lack::Unlinked | Lack::Copying | Lack::Lagging | Lack::Unapplied => Self::Replicas,
+            Kind::Users => Self::Users,
+            Kind::Commands | Kind::Functions => Self::Commands,
+            Kind::LargeKey => Self::LargeKeys,
+            Kind::Room => Self::Room,
+            Kind::Data => Self::Data,
+            Kind::Silent
+            | Kind::ReplicaWithoutLink
+            | Kind::Copying
+            | Kind::ReplicaLags
+            | Kind::ReplicaLacksWrite => Self::Replicas,
             _ => Self::Unready,
         })
     }
@@ -81,14 +85,14 @@ impl AcceptedRisks {
     }
 
     /// Whether this reason no longer stops a change.
-    pub(crate) fn covers(self, reason: &Reason) -> bool {
+    pub(crate) fn covers(self, reason: &Finding) -> bool {
         Risk::of(reason).is_some_and(|risk| self.has(risk))
     }
 
     /// Turns the accepted obstacles into warnings. Returns the condition that a verdict has for them.
-    pub(super) fn waive(self, readiness: &mut Readiness) -> Option<String> {
+    pub(super) fn waive(self, readiness: &mut Findings) -> Option<String> {
         let mut waived = Self::default();
-        for reason in readiness.reasons.iter_mut().filter(|it| it.weight == Weight::Obstacle) {
+        for reason in readiness.all.iter_mut().filter(|it| it.weight == Weight::Obstacle) {
             if let Some(risk) = Risk::of(reason).filter(|risk| self.has(*risk)) {
                 (reason.weight, waived) = (Weight::Warning, waived.with(risk));
             }
@@ -98,10 +102,10 @@ impl AcceptedRisks {
 
     /// Returns the risks with which slots move in spite of all reasons. It is `None` if a node may
     /// refuse a step for one of them, because such advice would only leave slots open.
-    pub(super) fn to_pass(readiness: &Readiness) -> Option<Self> {
+    pub(super) fn to_pass(readiness: &Findings) -> Option<Self> {
         let is_passable =
             |risk: &Risk| matches!(risk, Risk::Users | Risk::Commands | Risk::LargeKeys | Risk::Unchecked);
-        let mut reasons = readiness.reasons.iter().filter(|it| it.stops_change());
+        let mut reasons = readiness.all.iter().filter(|it| it.stops_change());
         reasons.try_fold(Self::default(), |all, it| Some(all.with(Risk::of(it).filter(is_passable)?)))
     }
 }

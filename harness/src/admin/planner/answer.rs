@@ -12,7 +12,7 @@ use super::harmful;
 use super::notes::Notes;
 use super::snapshot::Snapshot;
 use super::trial::Round;
-use super::tried::{Cause, Finding, Harm, NOT_BUILT, Tried};
+use super::tried::{Cause, Harm, NOT_BUILT, Tried, Violation};
 use super::{Faults, Limits, Tool};
 use crate::admin::manager::counted;
 
@@ -224,7 +224,7 @@ impl Answer {
         let mut all = BTreeSet::new();
         for tried in self.trials.iter().filter(|tried| tried.cause != Cause::Cluster) {
             // Clients do not find a lost key either, which is no second harm.
-            let is_the_loss = |it: &&Finding| {
+            let is_the_loss = |it: &&Violation| {
                 tried.harm() == Harm::KeyLost && it.harm == Harm::Unreachable && it.property.starts_with("S6")
             };
             all.extend(tried.findings.iter().filter(|it| !is_the_loss(it)).map(|it| it.harm));
@@ -391,7 +391,7 @@ pub(super) fn if_fault(fault: &str) -> String {
     if fault.is_empty() { "Without any fault".into() } else { format!("If {fault}") }
 }
 
-impl fmt::Display for Finding {
+impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (n, step) in self.steps.iter().enumerate() {
             writeln!(f, "    {:>3}  {step}", n + 1)?;

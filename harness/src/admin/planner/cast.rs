@@ -21,9 +21,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use slotproof_model::check::scenario::{Belief, NodeSpec};
 use slotproof_model::{Flags, NodeId, Rules, SLOTS, Slot, SlotSet};
 
-use super::cluster::Cluster;
 use super::settings::Settings;
-use super::snapshot::Node;
+use super::snapshot::{Node, Snapshot};
 use super::words::Words;
 use crate::admin::manager::Seen;
 
@@ -78,12 +77,12 @@ pub(super) struct Cast<'a> {
 impl<'a> Cast<'a> {
     /// Creates a cast of these nodes. `mark` separates slots that the change treats differently.
     /// Slots with a mark above 0 are included even if no node owns them.
-    pub(super) fn new(snapshot: &'a Cluster, ids: &[NodeId], mark: impl Fn(u16) -> u8) -> Self {
+    pub(super) fn new(snapshot: &'a Snapshot, ids: &[NodeId], mark: impl Fn(u16) -> u8) -> Self {
         let mut nodes: Vec<&Node> = snapshot.nodes.iter().filter(|n| ids.contains(&n.id)).collect();
         nodes.sort_by_key(|n| n.id);
         let classes = classes(&nodes, mark);
         let epochs = scale(&nodes);
-        let settings = nodes.iter().map(|n| snapshot.settings_of(n)).collect();
+        let settings = nodes.iter().map(|n| n.effective_settings()).collect();
         Self { nodes, settings, classes, epochs, forced: Vec::new() }
     }
 
@@ -93,7 +92,7 @@ impl<'a> Cast<'a> {
     /// Names decide only if two masters have one epoch. If all have different ones and know the
     /// greatest, this can happen only to nodes that take a new epoch: `rising`. They keep their order.
     pub(super) fn by_role(
-        snapshot: &'a Cluster,
+        snapshot: &'a Snapshot,
         ids: &[NodeId],
         rising: &[NodeId],
         mark: impl Fn(u16) -> u8,
@@ -111,7 +110,7 @@ impl<'a> Cast<'a> {
         let mut classes = classes(&nodes, mark);
         classes.sort_by(|a, b| (b.mark, &a.owners).cmp(&(a.mark, &b.owners)));
         let epochs = scale(&nodes);
-        let settings = nodes.iter().map(|n| snapshot.settings_of(n)).collect();
+        let settings = nodes.iter().map(|n| n.effective_settings()).collect();
         Self { nodes, settings, classes, epochs, forced: Vec::new() }
     }
 
@@ -121,7 +120,7 @@ impl<'a> Cast<'a> {
     /// The `outsider` is fresh or gets reset, so it has the epoch 0. If a master has that epoch too,
     /// these two keep the order of their names. Otherwise only an election gives a new epoch.
     pub(super) fn of_members(
-        snapshot: &'a Cluster,
+        snapshot: &'a Snapshot,
         roles: &[NodeId],
         ids: &[NodeId],
         outsider: Option<NodeId>,
@@ -147,7 +146,7 @@ impl<'a> Cast<'a> {
         }
         let mut classes = classes(&nodes, |_| 0);
         classes.sort_by(|a, b| a.owners.cmp(&b.owners));
-        let settings = nodes.iter().map(|n| snapshot.settings_of(n)).collect();
+        let settings = nodes.iter().map(|n| n.effective_settings()).collect();
         // A fresh node learns the current epoch before it can take one, so no gap below matters.
         Some(Self { nodes, settings, classes, epochs: scale(&members), forced: Vec::new() })
     }

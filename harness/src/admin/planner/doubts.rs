@@ -1,35 +1,30 @@
 //! Names what the nodes have not reported, and replicas that cannot replace their masters. Where an
 //! answer is missing, the plan assumes the case in which more can be lost.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use slotproof_model::NodeId;
 
-use super::cluster::Cluster;
 use super::exposure::Exposure;
 use super::notes::Notes;
-use super::snapshot::{Facts, Node, Snapshot};
+use super::snapshot::{Node, Snapshot};
 use super::words::several;
+use crate::admin::findings::replicas::lacks_write;
 use crate::admin::manager::{Survey, old_votes};
-use crate::admin::observe::Reading;
-use crate::admin::readiness::broken_replica;
 
 /// Returns the warnings that hold for any change of this cluster.
-pub(super) fn notes(snapshot: &Cluster, facts: &Facts) -> Notes {
-    let mut notes = Notes { exposure: Exposure::of(snapshot, facts), ..Notes::default() };
+pub(super) fn notes(snapshot: &Snapshot, survey: &Survey) -> Notes {
+    let mut notes = Notes { exposure: Exposure::of(snapshot, &survey.access), ..Notes::default() };
     let running = || snapshot.nodes.iter().filter(|n| !n.is_down);
-    for replica in running() {
-        let master = || replica.master.map_or("?", |master| snapshot.address(&master));
-        let write = facts.reading(&replica.id).and_then(Reading::unapplied_write);
-        let text = write.map(|write| broken_replica(&replica.address, master(), &write));
-        notes.warnings.extend(text);
-    }
-    let unlisted = several(running().filter(|n| facts.unlisted_jobs.contains_key(&n.id)));
-    if let Some((nodes, why)) = unlisted.zip(facts.unlisted_jobs.values().next()) {
+    notes.warnings.extend(survey.members.iter().filter_map(|it| Some(lacks_write(survey, it)?.text)));
+    let unlisted =
+        BTreeMap::from_iter(survey.members.iter().filter_map(|it| Some((it.id, it.unlisted_jobs()?))));
+    let nodes = several(running().filter(|n| unlisted.contains_key(&n.id)));
+    if let Some((nodes, why)) = nodes.zip(unlisted.values().next()) {
         notes.unchecked.push(format!("whether an atomic migration is under way at {nodes} ({why})"));
     }
     // Each world begins with nodes that remember no election. A master counts, because it can become a replica.
-    let has_asked = |n: &&Node| facts.field(&n.id, old_votes::REQUESTS).is_some();
+    let has_asked = |n: &&Node| n.field(old_votes::REQUESTS).is_some();
     let keeps_votes = |n: &&Node| old_votes::are_kept(&n.server.all_rules());
     if let Some(nodes) = several(running().filter(has_asked).filter(keeps_votes)) {
         notes.conditions.push(format!("no election has begun at {nodes} in the last two node timeouts"));
@@ -47,12 +42,12 @@ pub(super) fn notes(snapshot: &Cluster, facts: &Facts) -> Notes {
         "redis_7_0. Allow CONFIG GET to plan with the real value",
     );
     assume(
-        &|n| facts.field(&n.id, "cluster_current_epoch").is_none(),
+        &|n| n.field("cluster_current_epoch").is_none(),
         "The current epoch",
         "that it equals the config epoch",
     );
-    let unknown: BTreeSet<&str> = running().flat_map(|n| snapshot.settings_of(n).unknown()).collect();
-    if let Some(nodes) = several(running().filter(|n| snapshot.settings_of(n).unknown().next().is_some())) {
+    let unknown: BTreeSet<&str> = running().flat_map(|n| n.effective_settings().unknown()).collect();
+    if let Some(nodes) = several(running().filter(|n| n.effective_settings().unknown().next().is_some())) {
         notes.warnings.push(format!(
             "CONFIG GET at {nodes} does not show {}. Where that can matter, the plan explores the default and the \
              opposite value. Allow CONFIG GET to plan with the real values",

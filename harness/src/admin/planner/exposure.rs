@@ -7,10 +7,10 @@ use std::collections::BTreeSet;
 
 use slotproof_model::NodeId;
 
-use super::cluster::Cluster;
 use super::faults::Faults;
-use super::snapshot::{Facts, Node};
-use super::tried::{Finding, Harm, Tried};
+use super::snapshot::{Node, Snapshot};
+use super::tried::{Harm, Tried, Violation};
+use crate::admin::client::Access;
 use crate::admin::manager::{counted, quote};
 use crate::admin::observe::Reading;
 
@@ -82,9 +82,8 @@ pub(super) struct Exposure {
 }
 
 impl Files {
-    fn of(node: &Node, facts: &Facts) -> Option<Self> {
-        let reading = facts.reading(&node.id)?;
-        let policy = facts.policies.get(&node.id).copied().unwrap_or_default();
+    fn of(node: &Node) -> Option<Self> {
+        let (reading, policy) = (node.reading.as_ref()?, node.policy);
         let is_late = !node.server.is_slotproof() && policy.may_be_everysec();
         Some(match reading.has_aof() {
             None => Self::Unshown,
@@ -128,7 +127,7 @@ fn several<'a>(mut nodes: impl Iterator<Item = &'a Exposed>) -> Option<String> {
 }
 
 impl Exposure {
-    pub(super) fn of(cluster: &Cluster, facts: &Facts) -> Self {
+    pub(super) fn of(cluster: &Snapshot, access: &Access) -> Self {
         let silent = BTreeSet::from_iter(cluster.silent_replicas().map(|(n, _)| cluster.nodes[n].id));
         let may_run = |node: &&Node| !node.is_down || silent.contains(&node.id);
         let followed = BTreeSet::from_iter(cluster.nodes.iter().filter(may_run).filter_map(|n| n.master));
@@ -139,18 +138,20 @@ impl Exposure {
                 address: node.address.clone(),
                 master: node.master,
                 has_slots: !node.slots.is_empty(),
-                files: if node.is_down { Some(Files::Silent) } else { Files::of(node, facts) },
+                files: if node.is_down { Some(Files::Silent) } else { Files::of(node) },
                 is_slotproof: node.server.is_slotproof(),
                 is_hardened,
                 can_be_hardened: node.server.can_be_hardened(),
-                is_refilled: is_hardened && has_replica && cluster.settings_of(node).start_asks_peers(),
+                is_refilled: is_hardened && has_replica && node.effective_settings().start_asks_peers(),
                 has_replica,
-                is_linearizable: facts.reading(&node.id).is_some_and(Reading::is_linearizable),
-                is_sole_member: facts.reading(&node.id).is_some_and(Reading::is_sole_member),
+                is_linearizable: node.shows(Reading::is_linearizable),
+                is_sole_member: node.shows(Reading::is_sole_member),
             }
         };
         let nodes = cluster.nodes.iter().filter(may_run).map(exposed).collect();
-        Self { nodes, shards: BTreeSet::new(), login: facts.login.clone() }
+        let user = access.user.as_ref().map(|user| format!("--user {} ", quote(user)));
+        let login = user.unwrap_or_default() + access.password.as_ref().map_or("", |_| "-a PASSWORD ");
+        Self { nodes, shards: BTreeSet::new(), login }
     }
 
     /// Leaves the shards of other masters out of what an operator should remove.
@@ -371,6 +372,6 @@ impl Exposed {
 }
 
 fn loss(fault: String, harm: Harm, complaint: &str, steps: Vec<String>) -> Tried {
-    let finding = Finding { harm, property: "S6".into(), complaint: complaint.into(), steps };
+    let finding = Violation { harm, property: "S6".into(), complaint: complaint.into(), steps };
     Tried { findings: vec![finding], crashes: 1, is_of_setup: true, ..Tried::without_world(fault) }
 }

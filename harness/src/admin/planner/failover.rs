@@ -6,11 +6,10 @@ use slotproof_model::check::scenario::MAX_NODES;
 use slotproof_model::{Flags, NodeId};
 
 use super::cast::Cast;
-use super::cluster::Cluster;
 use super::crashes::{Combination, Crash, End, combinations};
 use super::draft::{Draft, Key, replacement_options};
 use super::harmful;
-use super::snapshot::Node;
+use super::snapshot::{Node, Snapshot};
 use super::trial::Trial;
 use super::{Faults, Part, Way};
 use crate::admin::client::short;
@@ -119,7 +118,7 @@ impl Successor {
     }
 
     /// Returns the nodes of a world with this number of voting masters, or with all if there are fewer.
-    fn cast<'a>(&self, snapshot: &'a Cluster, voters: usize, way: &Way) -> Cast<'a> {
+    fn cast<'a>(&self, snapshot: &'a Snapshot, voters: usize, way: &Way) -> Cast<'a> {
         let mut ids = vec![self.master, self.replica];
         let partners = self.partners.iter().filter(|id| ![self.master, self.replica].contains(id));
         ids.extend(partners.take(MAX_PARTNERS));
@@ -140,7 +139,7 @@ impl Successor {
     }
 
     /// Returns the single crashes: of the master, of the replica, and of the other masters of a world.
-    fn crashes(&self, snapshot: &Cluster, cast: &Cast<'_>) -> Vec<Crash> {
+    fn crashes(&self, snapshot: &Snapshot, cast: &Cast<'_>) -> Vec<Crash> {
         let is_other = |n: &&&Node| n.is_master() && !n.is_down && n.id != self.master;
         let others = cast.nodes.iter().filter(is_other).map(|n| n.id);
         let (partners, others): (Vec<_>, Vec<_>) = others.partition(|id| self.partners.contains(id));
@@ -222,7 +221,7 @@ impl Successor {
 }
 
 impl Part for Successor {
-    fn sentence(&self, snapshot: &Cluster) -> String {
+    fn sentence(&self, snapshot: &Snapshot) -> String {
         let open = if self.open.is_empty() {
             String::new()
         } else {
@@ -242,7 +241,7 @@ impl Part for Successor {
         )
     }
 
-    fn trials(&self, snapshot: &Cluster, faults: Faults, way: &Way) -> Vec<Trial> {
+    fn trials(&self, snapshot: &Snapshot, faults: Faults, way: &Way) -> Vec<Trial> {
         if self.is_ballot {
             return Vec::new();
         }
@@ -269,7 +268,7 @@ impl Part for Successor {
         trials
     }
 
-    fn other_ways(&self, snapshot: &Cluster, way: &Way) -> Vec<(String, Way)> {
+    fn other_ways(&self, snapshot: &Snapshot, way: &Way) -> Vec<(String, Way)> {
         let mut ways = Vec::new();
         if self.how != manager::Way::Agreed && !self.master_is_down {
             let text = "Use neither --force nor --takeover: the master then stops all writes until the replica has them";
@@ -281,7 +280,7 @@ impl Part for Successor {
         ways
     }
 
-    fn delays_left_out(&self, _: &Cluster, _: &Way) -> Vec<&'static str> {
+    fn delays_left_out(&self, _: &Snapshot, _: &Way) -> Vec<&'static str> {
         let all = [
             "requests of clients together with a stale heartbeat",
             "a slow replica, or another slow node that makes the failover time out",
@@ -289,7 +288,7 @@ impl Part for Successor {
         all[usize::from(self.is_ballot)..].into()
     }
 
-    fn left_out(&self, snapshot: &Cluster, crashes: u8, _: &Way) -> Vec<&'static str> {
+    fn left_out(&self, snapshot: &Snapshot, crashes: u8, _: &Way) -> Vec<&'static str> {
         let mut all = vec![
             "requests of clients during a restart or the permanent failure of a node other than the master",
             "an election in another shard at the same time",

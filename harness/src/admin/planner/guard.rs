@@ -9,8 +9,8 @@ use super::moves::{Choice, Moves};
 use super::tried::{Harm, Tried};
 use super::{Faults, Limits, MoveTerms, Report, Strategy, Tool};
 use super::{MoveOptions, PlanFirst, briefing};
-use crate::admin::manager::replacement::Replacement;
 use crate::admin::manager::{Console, Event, Move, Survey, WayOn, accepted};
+use crate::admin::readiness::replacement::Replacement;
 use crate::admin::{Error, Result};
 use crate::report::check::limits::Limit;
 
@@ -35,7 +35,7 @@ pub(crate) fn choose(
     let crashes = match how.plan_first {
         PlanFirst::Nothing => {
             return match Moves::read(survey, moves, Tool::Slotproof, terms) {
-                Ok((moves, _)) => {
+                Ok(moves) => {
                     let events = briefing::without_plan(moves.reads.as_deref(), &moves.removable());
                     events.iter().for_each(|event| console.event(event));
                     Ok(Choice { atomic: moves.without_plan(survey)?, ..Choice::default() })
@@ -60,7 +60,7 @@ pub(crate) fn choose(
             Err(e) if wanted == Strategy::Atomic => return Err(e.and_line("No slot was moved")),
             read => read,
         };
-        read.and_then(|(moves, facts)| moves.without_comparison(before_search).plan(survey, &facts, limits))
+        read.and_then(|moves| moves.without_comparison(before_search).plan(survey, limits))
             .map_err(|e| e.and_line("No slot was moved").before_first_step())
     })?;
     let words = Words {

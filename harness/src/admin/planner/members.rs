@@ -5,10 +5,10 @@ use slotproof_model::check::scenario::Options;
 use slotproof_model::recipe::membership::{Role, Step, join, leave};
 
 use super::cast::Cast;
-use super::cluster::Cluster;
 use super::crashes::{Crash, End, combinations};
 use super::draft::{Draft, Key};
 use super::report::Report;
+use super::snapshot::Snapshot;
 use super::strategy::Tool;
 use super::trial::Trial;
 use super::{Faults, Limits, Part, Way, doubts, study};
@@ -62,13 +62,10 @@ pub(super) fn add(survey: &mut Survey, wanted: &Add, limits: &Limits, way: Way) 
         None if wanted.replica => survey.neediest_master(&id).map(|m| m.id),
         None => None,
     };
-    let (mut snapshot, mut facts) = Cluster::read(survey)?;
-    let (joining, of_joiner) = Cluster::read(&mut new)?;
-    snapshot.nodes.extend(joining.snapshot.nodes);
-    snapshot.settings.extend(joining.settings);
-    facts.extend(of_joiner);
-    let mut notes = doubts::notes(&snapshot, &facts);
+    let mut snapshot = Snapshot::read(survey)?;
+    snapshot.nodes.extend(Snapshot::read(&mut new)?.nodes);
     survey.members.append(&mut new.members);
+    let mut notes = doubts::notes(&snapshot, survey);
     notes.warnings.extend(readiness::after_steps(survey, &join(id, Some(host), master))?.into_warnings()?);
     study::answer(&snapshot, &survey.entry, &[Box::new(Joiner { id, host, master })], (limits, way), notes)
 }
@@ -116,7 +113,7 @@ fn trials(quiet: &Draft<'_>, faults: Faults, copies: &[NodeId]) -> Vec<Trial> {
 }
 
 /// Returns the cast of these nodes. The first one joins or leaves.
-fn cast<'a>(snapshot: &'a Cluster, ids: &[NodeId], way: &Way) -> Cast<'a> {
+fn cast<'a>(snapshot: &'a Snapshot, ids: &[NodeId], way: &Way) -> Cast<'a> {
     let by_role = way.by_role.then(|| Cast::of_members(snapshot, ids, ids, ids.first().copied()));
     by_role.flatten().unwrap_or_else(|| Cast::new(snapshot, ids, |_| 0))
 }
@@ -139,13 +136,13 @@ fn a_key(cast: &Cast<'_>, is_wanted: impl Fn(&NodeId) -> bool) -> Vec<Key> {
 }
 
 impl Part for Joiner {
-    fn sentence(&self, snapshot: &Cluster) -> String {
+    fn sentence(&self, snapshot: &Snapshot) -> String {
         let role =
             self.master.map_or(String::new(), |m| format!(" as a replica of {}", snapshot.address(&m)));
         format!("{} joins{role}: it meets {}", snapshot.address(&self.id), snapshot.address(&self.host))
     }
 
-    fn trials(&self, snapshot: &Cluster, faults: Faults, way: &Way) -> Vec<Trial> {
+    fn trials(&self, snapshot: &Snapshot, faults: Faults, way: &Way) -> Vec<Trial> {
         let mut ids = vec![self.id, self.host];
         ids.extend(self.master);
         ids.extend(snapshot.voters().map(|n| n.id).find(|id| !ids.contains(id)));
@@ -165,46 +162,46 @@ impl Part for Joiner {
         trials(&draft, faults, &[])
     }
 
-    fn other_ways(&self, snapshot: &Cluster, way: &Way) -> Vec<(String, Way)> {
+    fn other_ways(&self, snapshot: &Snapshot, way: &Way) -> Vec<(String, Way)> {
         super::part::hardened(snapshot, way).into_iter().collect()
     }
 
-    fn delays_left_out(&self, snapshot: &Cluster, _: &Way) -> Vec<&'static str> {
+    fn delays_left_out(&self, snapshot: &Snapshot, _: &Way) -> Vec<&'static str> {
         delays_left_out(snapshot)
     }
 
-    fn left_out(&self, snapshot: &Cluster, _: u8, _: &Way) -> Vec<&'static str> {
+    fn left_out(&self, snapshot: &Snapshot, _: u8, _: &Way) -> Vec<&'static str> {
         left_out(snapshot)
     }
 }
 
 /// Returns the switch with which Valkey repeats a MEET, if some node has it. That happens only after the
 /// node timeout, and the commands take less time. A world with it is a hundred times as large.
-fn repeated_meet(snapshot: &Cluster) -> Vec<&'static str> {
+fn repeated_meet(snapshot: &Snapshot) -> Vec<&'static str> {
     let is_on = snapshot.nodes.iter().any(|n| n.server.all_rules().one_sided_peers_get_meet);
     is_on.then_some("one_sided_peers_get_meet").into_iter().collect()
 }
 
-fn left_out(snapshot: &Cluster) -> Vec<&'static str> {
+fn left_out(snapshot: &Snapshot) -> Vec<&'static str> {
     let has_lone_master = snapshot.voters().any(|n| snapshot.replica_of(&n.id).is_none());
     [ELECTIONS].into_iter().chain(has_lone_master.then_some(super::harmful::LONE_MASTER)).collect()
 }
 
-fn delays_left_out(snapshot: &Cluster) -> Vec<&'static str> {
+fn delays_left_out(snapshot: &Snapshot) -> Vec<&'static str> {
     let meet =
         "the MEET that Valkey repeats after the node timeout, if only one of two nodes knows the other";
     ["a slow replica"].into_iter().chain(repeated_meet(snapshot).first().map(|_| meet)).collect()
 }
 
 impl Part for Leaver {
-    fn sentence(&self, snapshot: &Cluster) -> String {
+    fn sentence(&self, snapshot: &Snapshot) -> String {
         match snapshot.node(&self.id).map_or(("?", false), |n| (&n.address, n.is_down)) {
             (node, false) => format!("{node} leaves: all other nodes forget it, and it is reset"),
             (node, true) => format!("{node}, which does not answer, leaves: all other nodes forget it"),
         }
     }
 
-    fn trials(&self, snapshot: &Cluster, faults: Faults, way: &Way) -> Vec<Trial> {
+    fn trials(&self, snapshot: &Snapshot, faults: Faults, way: &Way) -> Vec<Trial> {
         let mut ids = vec![self.id];
         let running = || snapshot.nodes.iter().filter(|n| !n.is_down);
         let roles = running().map(|n| Role { id: n.id, master: n.master, has_slots: !n.slots.is_empty() });
@@ -247,15 +244,15 @@ impl Part for Leaver {
         trials(&draft, faults, &Vec::from_iter([master, sibling.map(|n| n.id), own].into_iter().flatten()))
     }
 
-    fn other_ways(&self, _: &Cluster, _: &Way) -> Vec<(String, Way)> {
+    fn other_ways(&self, _: &Snapshot, _: &Way) -> Vec<(String, Way)> {
         Vec::new()
     }
 
-    fn delays_left_out(&self, snapshot: &Cluster, _: &Way) -> Vec<&'static str> {
+    fn delays_left_out(&self, snapshot: &Snapshot, _: &Way) -> Vec<&'static str> {
         delays_left_out(snapshot)
     }
 
-    fn left_out(&self, snapshot: &Cluster, _: u8, _: &Way) -> Vec<&'static str> {
+    fn left_out(&self, snapshot: &Snapshot, _: u8, _: &Way) -> Vec<&'static str> {
         left_out(snapshot)
     }
 }

@@ -12,7 +12,6 @@ mod accepted;
 mod answer;
 mod briefing;
 mod cast;
-mod cluster;
 mod comparison;
 mod crashes;
 mod delays;
@@ -63,14 +62,14 @@ use slotproof_model::SlotSet;
 use slotproof_model::recipe::membership::{Consent, Step};
 
 use crate::admin::client::Access;
+use crate::admin::findings::{Findings, wait_for_agreement};
 use crate::admin::manager::choose::{existing, gathered, master, unknown};
 use crate::admin::manager::removal::{named, removable};
-use crate::admin::manager::{self, Health, Move, Survey, copies};
+use crate::admin::manager::{self, Move, Survey, copies};
 use crate::admin::{Result, failed, readiness};
 
 pub use accepted::AcceptedRisks;
 pub use answer::{Answer, Remedy};
-use cluster::Cluster;
 pub use comparison::{Comparison, Loss, Outcome, Safer};
 pub use estimate::Estimate;
 pub use evidence::{Conditions, Evidence, Totals};
@@ -93,7 +92,7 @@ pub use server::{RulesUsed, Server};
 pub use snapshot::{Node, Snapshot};
 pub use strategy::{Strategy, Tool};
 pub use theorem::{Assumption, Theorem};
-pub use tried::{Cause, Finding, Harm, Tried};
+pub use tried::{Cause, Harm, Tried, Violation};
 pub(crate) use unmodified::replaced_targets;
 
 const TAKEOVER: &str = "A takeover gives the guarantee of a linearizable shard up, until all nodes of that shard \
@@ -136,13 +135,13 @@ pub fn report_with(
     terms: MoveTerms,
 ) -> Result<Report> {
     let way = Way { tool, ..Way::default() };
-    let (mut survey, health) = at_rest(entry, access)?;
+    let (mut survey, found) = at_rest(entry, access)?;
     let how = (limits, tool, terms);
     let (gone, part, steps): (_, Box<dyn Part>, _) = match change {
-        Change::Reshard(wanted) => return plan_moves(survey, &health, |it| wanted.moves(it), how),
-        Change::Rebalance(wanted) => return plan_moves(survey, &health, |it| wanted.moves(it), how),
+        Change::Reshard(wanted) => return plan_moves(survey, &found, |it| wanted.moves(it), how),
+        Change::Rebalance(wanted) => return plan_moves(survey, &found, |it| wanted.moves(it), how),
         Change::AddNode(wanted) => {
-            in_order(&survey, &health)?;
+            in_order(&survey, &found)?;
             return members::add(&mut survey, wanted, limits, way);
         }
         Change::DelNode(name) => {
@@ -159,8 +158,8 @@ pub fn report_with(
             (successor.master, Box::new(successor), vec![step])
         }
     };
-    let (mut snapshot, facts) = Cluster::read(&mut survey)?;
-    let mut notes = doubts::notes(&snapshot, &facts);
+    let mut snapshot = Snapshot::read(&mut survey)?;
+    let mut notes = doubts::notes(&snapshot, &survey);
     notes.warnings.extend(readiness::after_steps(&mut survey, &steps)?.into_warnings()?);
     doubts::name_silent_masters(&snapshot, &survey, gone, &mut notes);
     // The worlds of a removal have no elections.
@@ -198,8 +197,8 @@ pub fn report_slots(
     tool: Tool,
     terms: MoveTerms,
 ) -> Result<Report> {
-    let (slots, (survey, health)) = (existing(slots)?, at_rest(entry, access)?);
-    plan_moves(survey, &health, |it| moves_of_slots(it, &slots, to), (limits, tool, terms))
+    let (slots, (survey, found)) = (existing(slots)?, at_rest(entry, access)?);
+    plan_moves(survey, &found, |it| moves_of_slots(it, &slots, to), (limits, tool, terms))
 }
 
 fn moves_of_slots(survey: &Survey, slots: &SlotSet, to: &str) -> Result<Vec<Move>> {
@@ -254,7 +253,7 @@ impl SavedCluster {
         (limits, tool, strategy): (&Limits, Tool, Strategy),
     ) -> Result<Report> {
         let (mut survey, cluster, notes) = self.read()?;
-        in_order(&survey, &Health::seen(&survey))?;
+        in_order(&survey, &Findings::of_slots(&survey))?;
         let moves = moves(&survey)?;
         Moves::new(&mut survey, (cluster, notes), &moves, tool, strategy.into())?
             .plan_saved(&mut survey, limits)
@@ -273,33 +272,33 @@ impl SavedCluster {
 }
 
 /// Surveys a cluster. Returns an error if a job is under way, because no plan begins with one.
-fn at_rest(entry: &str, access: &Access) -> Result<(Survey, Health)> {
-    let (mut survey, health) = manager::wait_for_agreement(entry, access)?;
+fn at_rest(entry: &str, access: &Access) -> Result<(Survey, Findings)> {
+    let (mut survey, found) = wait_for_agreement(entry, access)?;
     manager::jobs::none_under_way(&mut survey)?;
-    Ok((survey, health))
+    Ok((survey, found))
 }
 
 fn plan_moves(
     mut survey: Survey,
-    health: &Health,
+    found: &Findings,
     moves: impl FnOnce(&Survey) -> Result<Vec<Move>>,
     (limits, tool, terms): (&Limits, Tool, MoveTerms),
 ) -> Result<Report> {
-    in_order(&survey, health)?;
+    in_order(&survey, found)?;
     let moves = moves(&survey)?;
     survey.require_databases(&moves)?;
-    let (moves, facts) = Moves::read(&mut survey, &moves, tool, terms)?;
-    Ok(moves.plan(&mut survey, &facts, limits)?.0)
+    let moves = Moves::read(&mut survey, &moves, tool, terms)?;
+    Ok(moves.plan(&mut survey, limits)?.0)
 }
 
 /// Returns an error if slots cannot be moved in this cluster.
-fn in_order(survey: &Survey, health: &Health) -> Result<()> {
+fn in_order(survey: &Survey, found: &Findings) -> Result<()> {
     let entry = &survey.entry;
     if let Some(absent) = survey.absent.iter().find(|a| a.is_master) {
         let warnings = String::from_iter(replaced_targets(survey).iter().map(|text| format!("\n{text}")));
         return Err(failed(format!("a master does not answer: {}{warnings}", absent.why)));
     }
-    if health.is_good() {
+    if found.is_good() {
         return Ok(());
     }
     let first =

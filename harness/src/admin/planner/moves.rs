@@ -7,7 +7,6 @@ use std::time::Instant;
 use slotproof_model::recipe::Atomic;
 
 use super::accepted::{AcceptedRisks, Risk};
-use super::cluster::Cluster;
 use super::comparison::{Comparison, Outcome, Safer, clients_notice, compare};
 use super::estimate::{Costs, Estimate, Load, round_trip};
 use super::exposure::Removable;
@@ -16,14 +15,14 @@ use super::notes::Notes;
 use super::preflight::ByWay;
 use super::report::Report;
 use super::request::MoveTerms;
-use super::snapshot::Facts;
+use super::snapshot::Snapshot;
 use super::strategy::{Strategy, Tool};
 use super::tried::{Harm, Tried};
 use super::{
     Answer, Evidence, Faults, Limits, Part, Way, doubts, handover, preflight, slots, study, unforwarded,
     unmodified,
 };
-use crate::admin::manager::{Move, Survey, jobs};
+use crate::admin::manager::{Move, Survey};
 use crate::admin::observe::{Checked, Reading};
 use crate::admin::{Error, Result, failed, readiness};
 
@@ -38,7 +37,7 @@ pub(crate) struct Choice {
 /// Moves on a cluster that has been read.
 pub(super) struct Moves<'a> {
     entry: String,
-    cluster: Cluster,
+    cluster: Snapshot,
     moves: &'a [Move],
     tool: Tool,
     wanted: Strategy,
@@ -61,24 +60,19 @@ impl<'a> Moves<'a> {
     ///
     /// # Errors
     /// When a node does not answer, or the atomic migration is wanted and not possible.
-    pub(super) fn read(
-        survey: &mut Survey,
-        moves: &'a [Move],
-        tool: Tool,
-        terms: MoveTerms,
-    ) -> Result<(Self, Facts)> {
-        let (mut cluster, facts) = Cluster::read(survey)?;
-        let mut notes = doubts::notes(&cluster, &facts);
+    pub(super) fn read(survey: &mut Survey, moves: &'a [Move], tool: Tool, terms: MoveTerms) -> Result<Self> {
+        let mut cluster = Snapshot::read(survey)?;
+        let mut notes = doubts::notes(&cluster, survey);
         doubts::assume_silent_replicas_run(&mut cluster, &mut notes);
         let reads = unmodified::reads_at_replicas(survey, &cluster, moves)?;
         notes.warnings.splice(..0, reads.clone());
-        Ok((Self { reads, ..Self::new(survey, (cluster, notes), moves, tool, terms)? }, facts))
+        Ok(Self { reads, ..Self::new(survey, (cluster, notes), moves, tool, terms)? })
     }
 
     /// Like [`Self::read`], for nodes that have been read.
     pub(super) fn new(
         survey: &mut Survey,
-        (cluster, mut notes): (Cluster, Notes),
+        (cluster, mut notes): (Snapshot, Notes),
         moves: &'a [Move],
         tool: Tool,
         terms: MoveTerms,
@@ -88,7 +82,7 @@ impl<'a> Moves<'a> {
         let mut atomic = tool.atomic(&cluster, moves);
         // Other programs start a job without these checks, and may have another login.
         if atomic.is_ok() && tool == Tool::Slotproof && wanted != Strategy::KeyByKey && !survey.is_saved() {
-            atomic = jobs::obstacle(survey, moves, &mut notes.warnings)?.map_or(atomic, Err);
+            atomic = readiness::obstacle_to_jobs(survey, moves, &mut notes.warnings)?.map_or(atomic, Err);
         }
         if let (Err(why), Strategy::Atomic, [_, ..]) = (&atomic, wanted, moves) {
             return Err(failed(format!("these slots cannot move by atomic migration: {why}")));
@@ -173,12 +167,7 @@ impl<'a> Moves<'a> {
     ///
     /// # Errors
     /// When a node does not answer, or a check finds an obstacle to the way that would be taken.
-    pub(super) fn plan(
-        mut self,
-        survey: &mut Survey,
-        facts: &Facts,
-        limits: &Limits,
-    ) -> Result<(Report, Choice)> {
+    pub(super) fn plan(mut self, survey: &mut Survey, limits: &Limits) -> Result<(Report, Choice)> {
         let only_hands_over = self.atomic == Ok(Atomic::HandOver)
             && (self.wanted == Strategy::Atomic
                 || self.wanted == Strategy::Auto && self.tool.usual_way().is_none());
@@ -186,15 +175,18 @@ impl<'a> Moves<'a> {
         let (mut ready, mut checked) = readiness::of_moves(survey, self.moves, effort)?;
         if self.terms.accept_evictions {
             let evicting =
-                BTreeSet::from_iter(ready.reasons.iter().filter(|it| it.is_eviction()).map(|it| it.node));
-            ready.reasons.retain(|reason| !reason.is_eviction());
+                BTreeSet::from_iter(ready.all.iter().filter(|it| it.is_eviction()).map(|it| it.ids[0]));
+            ready.all.retain(|reason| !reason.is_eviction());
             self.notes.evicts = !evicting.is_empty();
             let warning =
                 |node| format!("{} can evict keys to make room, also moved ones", survey.called(node));
             self.notes.warnings.extend(evicting.iter().map(warning));
         }
         let sources = BTreeSet::from_iter(self.moves.iter().map(|it| it.from));
-        for source in sources.iter().filter(|id| facts.reading(id).is_some_and(Reading::is_full_cache)) {
+        for source in sources
+            .iter()
+            .filter(|id| self.cluster.node(id).is_some_and(|it| it.shows(Reading::is_full_cache)))
+        {
             self.notes.evicts = true;
             self.notes.warnings.push(format!(
                 "{} is nearly full. It can evict keys for the buffers of each client, also of this plan and of the move",
@@ -220,13 +212,7 @@ impl<'a> Moves<'a> {
         }
         if let (Ok(atomic), Strategy::Auto | Strategy::Atomic) = (&self.atomic, self.wanted) {
             by_way.atomic = unforwarded::check(survey, &self.cluster, self.moves, *atomic)?;
-            handover::check(
-                survey,
-                (&self.cluster, facts, &ready),
-                self.moves,
-                limits.faults,
-                &mut by_way.atomic,
-            )?;
+            handover::check(survey, (&self.cluster, &ready), self.moves, limits.faults, &mut by_way.atomic)?;
         }
         self.notes.conditions.extend(self.terms.accepted.waive(&mut ready));
         // A job must look for old keys itself then, because they would crash its target.
@@ -253,7 +239,7 @@ impl<'a> Moves<'a> {
         let mut by_way = ByWay::default();
         handover::check(
             survey,
-            (&self.cluster, &Facts::default(), &Default::default()),
+            (&self.cluster, &Default::default()),
             self.moves,
             limits.faults,
             &mut by_way.atomic,

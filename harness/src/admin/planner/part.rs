@@ -2,9 +2,9 @@
 
 use slotproof_model::recipe::Atomic;
 
-use super::cluster::Cluster;
 use super::exposure::{HARDEN, HARDENED_NODE};
 use super::faults::Faults;
+use super::snapshot::Snapshot;
 use super::strategy::Tool;
 use super::trial::Trial;
 
@@ -31,25 +31,25 @@ pub(super) struct Way {
 /// One part of a change, for which worlds are explored.
 pub(super) trait Part {
     /// Describes the part as a sentence.
-    fn sentence(&self, snapshot: &Cluster) -> String;
+    fn sentence(&self, snapshot: &Snapshot) -> String;
 
     /// Returns its worlds. Their number, order and faults must not depend on `way`.
-    fn trials(&self, snapshot: &Cluster, faults: Faults, way: &Way) -> Vec<Trial>;
+    fn trials(&self, snapshot: &Snapshot, faults: Faults, way: &Way) -> Vec<Trial>;
 
     /// Returns other ways to do it, each with a sentence that tells an operator what to do.
-    fn other_ways(&self, snapshot: &Cluster, way: &Way) -> Vec<(String, Way)>;
+    fn other_ways(&self, snapshot: &Snapshot, way: &Way) -> Vec<(String, Way)>;
 
     /// Returns what its worlds leave out of late heartbeats and slow replicas.
-    fn delays_left_out(&self, _: &Cluster, _: &Way) -> Vec<&'static str> {
+    fn delays_left_out(&self, _: &Snapshot, _: &Way) -> Vec<&'static str> {
         vec!["a slow replica"]
     }
 
     /// Returns what its worlds leave out, if this number of crashes may happen.
-    fn left_out(&self, snapshot: &Cluster, crashes: u8, way: &Way) -> Vec<&'static str>;
+    fn left_out(&self, snapshot: &Snapshot, crashes: u8, way: &Way) -> Vec<&'static str>;
 }
 
 /// Proposes the hardened rules, if all nodes are Slotproof nodes and some have other rules.
-pub(super) fn hardened(snapshot: &Cluster, way: &Way) -> Option<(String, Way)> {
+pub(super) fn hardened(snapshot: &Snapshot, way: &Way) -> Option<(String, Way)> {
     let own = snapshot.nodes.iter().all(|n| n.server.is_slotproof());
     let some = snapshot.nodes.iter().any(|n| n.server.can_be_hardened());
     (own && some).then(|| {

@@ -4,7 +4,8 @@
 use super::evidence::add_new;
 use super::notes::Notes;
 use crate::admin::Result;
-use crate::admin::readiness::{Readiness, Reason, Weight, refuse_because};
+use crate::admin::findings::{Finding, Findings, Weight};
+use crate::admin::readiness::refuse_because;
 
 /// The results of checks that hold for only one way to move slots.
 #[derive(Debug, Default)]
@@ -15,8 +16,8 @@ pub(super) struct ByWay {
 
 /// Adds the reasons to `notes`, or to `by_way` if they depend on the way in which slots move. `hands_over` says
 /// that the atomic way has only hand-overs. Their theorem names the transient obstacles itself.
-pub(super) fn note(readiness: Readiness, hands_over: bool, notes: &mut Notes, by_way: &mut ByWay) {
-    for reason in readiness.reasons {
+pub(super) fn note(readiness: Findings, hands_over: bool, notes: &mut Notes, by_way: &mut ByWay) {
+    for reason in readiness.all {
         if reason.weight == Weight::Assumed {
             add_new(&mut notes.conditions, &["the nodes have the same users, commands and functions"]);
         }
@@ -28,19 +29,19 @@ pub(super) fn note(readiness: Readiness, hands_over: bool, notes: &mut Notes, by
             (false, false) => {}
         }
     }
-    notes.not_tried.extend(readiness.not_tried);
     // An obstacle ends the plan, so its error has to name the open questions too.
     if !notes.obstacles.is_empty() {
         notes.obstacles.extend(notes.unchecked.iter().map(|question| format!("it is not known {question}")));
     }
 }
 
-fn add(reason: Reason, notes: &mut Notes) {
+fn add(reason: Finding, notes: &mut Notes) {
     match reason.weight {
         Weight::Obstacle => notes.obstacles.push(reason.text),
         Weight::Unknown => notes.unchecked.push(reason.text),
         Weight::Assumed => add_new(&mut notes.warnings, &[format!("It is not known {}", reason.text)]),
         Weight::Warning => notes.warnings.push(reason.text),
+        Weight::LeftOut => notes.not_tried.push(reason.text),
     }
 }
 

@@ -1,9 +1,9 @@
 //! Finds a safer way to make a change. Each way is explored in the world in which the loss was
 //! found.
 
-use super::cluster::Cluster;
 use super::crashes::End;
 use super::laboratory::Laboratory;
+use super::snapshot::Snapshot;
 use super::tried::{Harm, Tried};
 use super::{Faults, Part, Remedy, Way};
 use crate::admin::Result;
@@ -16,7 +16,7 @@ use crate::admin::Result;
 /// As [`Laboratory::one`].
 pub(super) fn find(
     laboratory: &mut Laboratory<'_>,
-    snapshot: &Cluster,
+    snapshot: &Snapshot,
     part: &dyn Part,
     (number, fault): (usize, &str),
     faults: Faults,

@@ -6,18 +6,17 @@ use std::sync::Arc;
 use slotproof_model::{Flags, NodeId, SLOTS, SlotSet};
 
 use super::accepted::AcceptedRisks;
-use super::cluster::Cluster;
 use super::estimate::{Costs, Load, round_trip};
 use super::failover::Successor;
 use super::laboratory::BeforeSearch;
 use super::members::{Joiner, Leaver};
 use super::report::Report;
-use super::snapshot::Facts;
+use super::snapshot::Snapshot;
 use super::trial::Trial;
 use super::{Faults, Limits, Part, Way, doubts, preflight, study};
 use crate::admin::client::Access;
-use crate::admin::manager::replacement::{Replacement, Stage};
 use crate::admin::manager::{Seen, bytes, counted};
+use crate::admin::readiness::replacement::{Replacement, Stage};
 use crate::admin::{Result, failed, readiness};
 
 /// Plans `slotproof cluster replace`: the node at `new` takes the place of the node at `old` (both
@@ -40,8 +39,8 @@ pub(super) fn plan(
     command: Option<(AcceptedRisks, BeforeSearch<'_>)>,
 ) -> Result<Report> {
     let (accepted, before_search) = command.unzip();
-    let (cluster, facts) = Cluster::read(&mut replacement.survey)?;
-    let mut notes = doubts::notes(&cluster, &facts);
+    let cluster = Snapshot::read(&mut replacement.survey)?;
+    let mut notes = doubts::notes(&cluster, &replacement.survey);
     let mut ready = readiness::of_replacement(replacement)?;
     notes.conditions.extend(accepted.unwrap_or_default().waive(&mut ready));
     preflight::note(ready, false, &mut notes, &mut Default::default());
@@ -61,7 +60,7 @@ pub(super) fn plan(
     let way = Way { tool: limits.by, by_role: true, ..Way::default() };
     let mut report =
         study::answer_with(&cluster, &replacement.survey.entry, &parts, (limits, way), notes, before_search)?;
-    report.outline = outline(replacement, &facts);
+    report.outline = outline(replacement);
     Ok(report)
 }
 
@@ -81,9 +80,9 @@ pub(super) fn parts([old, new]: [NodeId; 2], source: Option<NodeId>, stage: Stag
 }
 
 /// Says what the remaining steps do, and how long they take.
-fn outline(it: &mut Replacement, facts: &Facts) -> Vec<String> {
+fn outline(it: &mut Replacement) -> Vec<String> {
     let copy = it.source.filter(|_| it.stage != Stage::Remove).and_then(|source| {
-        let reading = facts.reading(&source)?;
+        let reading = it.survey.reading(&source)?;
         let (keys, size) = (reading.keys()?, reading.number("used_memory")?);
         let round_trip = round_trip(it.survey.peer(&source).ok()?);
         let load = Load { pairs: 1, keys, bytes: size, round_trip, ..Load::default() };
@@ -104,7 +103,7 @@ enum Made {
 }
 
 impl Made {
-    fn apply(self, cluster: &mut Cluster) {
+    fn apply(self, cluster: &mut Snapshot) {
         let (Self::Joined { new, .. } | Self::Promoted { new, .. }) = self;
         let own = cluster.node(&new).and_then(|n| n.view.iter().find(|seen| seen.id == new)).cloned();
         let greatest = cluster.nodes.iter().map(|n| n.current_epoch).max().unwrap_or(0);
@@ -136,7 +135,7 @@ impl Made {
 }
 
 /// Makes all views show a node as it is. `unknown` describes it to the nodes that do not know it yet.
-fn announce(cluster: &mut Cluster, id: NodeId, unknown: Option<&Seen>) {
+fn announce(cluster: &mut Snapshot, id: NodeId, unknown: Option<&Seen>) {
     let Some(node) = cluster.node(&id) else { return };
     let epoch = node.master.and_then(|master| cluster.node(&master)).map_or(node.epoch, |m| m.epoch);
     let flags = if node.is_master() { Flags::MASTER } else { Flags::REPLICA };
@@ -161,7 +160,7 @@ struct Later<P> {
 }
 
 impl<P> Later<P> {
-    fn start(&self, snapshot: &Cluster) -> Cluster {
+    fn start(&self, snapshot: &Snapshot) -> Snapshot {
         let mut cluster = snapshot.clone();
         self.before.iter().for_each(|made| made.apply(&mut cluster));
         cluster
@@ -169,23 +168,23 @@ impl<P> Later<P> {
 }
 
 impl<P: Part> Part for Later<P> {
-    fn sentence(&self, snapshot: &Cluster) -> String {
+    fn sentence(&self, snapshot: &Snapshot) -> String {
         self.part.sentence(&self.start(snapshot))
     }
 
-    fn trials(&self, snapshot: &Cluster, faults: Faults, way: &Way) -> Vec<Trial> {
+    fn trials(&self, snapshot: &Snapshot, faults: Faults, way: &Way) -> Vec<Trial> {
         self.part.trials(&self.start(snapshot), faults, way)
     }
 
-    fn other_ways(&self, snapshot: &Cluster, way: &Way) -> Vec<(String, Way)> {
+    fn other_ways(&self, snapshot: &Snapshot, way: &Way) -> Vec<(String, Way)> {
         self.part.other_ways(&self.start(snapshot), way)
     }
 
-    fn delays_left_out(&self, snapshot: &Cluster, way: &Way) -> Vec<&'static str> {
+    fn delays_left_out(&self, snapshot: &Snapshot, way: &Way) -> Vec<&'static str> {
         self.part.delays_left_out(&self.start(snapshot), way)
     }
 
-    fn left_out(&self, snapshot: &Cluster, crashes: u8, way: &Way) -> Vec<&'static str> {
+    fn left_out(&self, snapshot: &Snapshot, crashes: u8, way: &Way) -> Vec<&'static str> {
         self.part.left_out(&self.start(snapshot), crashes, way)
     }
 }

@@ -1,11 +1,10 @@
 //! Plans a change from saved views. They show neither keys nor settings, so **such a plan can find a
 //! loss, and is never SAFE**.
 
-use super::cluster::Cluster;
 use super::exposure::Exposure;
 use super::notes::Notes;
 use super::server::Server;
-use super::snapshot::{Facts, Snapshot};
+use super::snapshot::Snapshot;
 use crate::admin::manager::{SavedViews, Survey};
 use crate::admin::{Result, failed};
 
@@ -23,7 +22,7 @@ pub struct SavedCluster {
 
 impl SavedCluster {
     /// Returns what a live cluster would be asked for.
-    pub(super) fn read(&self) -> Result<(Survey, Cluster, Notes)> {
+    pub(super) fn read(&self) -> Result<(Survey, Snapshot, Notes)> {
         if self.views.views().is_empty() {
             return Err(failed("a plan needs CLUSTER NODES or nodes.conf: --cluster check shows no epochs"));
         }
@@ -36,8 +35,7 @@ impl SavedCluster {
             None => "settings, and the server: name it, as in --server valkey-9.1.0".into(),
         });
         let not_tried = vec!["nodes that differ from each other in their programs or settings".into()];
-        let cluster = Cluster { snapshot, ..Cluster::default() };
-        let exposure = Exposure::of(&cluster, &Facts::default());
-        Ok((survey, cluster, Notes { cannot_tell, not_tried, exposure, ..Notes::default() }))
+        let exposure = Exposure::of(&snapshot, &survey.access);
+        Ok((survey, snapshot, Notes { cannot_tell, not_tried, exposure, ..Notes::default() }))
     }
 }

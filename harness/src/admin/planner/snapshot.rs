@@ -1,16 +1,22 @@
 //! The state of a cluster from which a plan starts: how each node describes itself and the others.
 //! It contains no connections, so recorded clusters can be planned too.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use slotproof_model::{Flags, NodeId, SlotSet};
 
 use super::server::Server;
 use super::settings::Settings;
-use crate::admin::manager::parallel::side_by_side;
-use crate::admin::manager::{Member, SavedViews, Seen, Survey, quote};
+use crate::admin::manager::{Member, SavedViews, Seen, Survey};
 use crate::admin::observe::{Policy, Reading};
 use crate::admin::{Result, failed};
+
+/// The greatest number of lineups of one plan. Each can have as many worlds as a uniform cluster.
+pub(super) const MAX_LINEUPS: usize = 8;
+
+/// What the protocol of a node depends on, beside its state.
+pub(super) type Build<'a> = (&'static str, &'a [(&'static str, bool)], Settings);
 
 /// A node, according to itself.
 #[derive(Clone, Debug)]
@@ -42,45 +48,21 @@ pub struct Node {
     pub is_volatile: bool,
     /// Whether it does not answer. Then all fields are known only from another node.
     pub is_down: bool,
+    /// The values of the directives that the protocol reads, as far as it has reported them.
+    pub(super) settings: Settings,
+    /// What it has reported to the survey. `None` for saved views, and for a node that is down.
+    pub(super) reading: Option<Arc<Reading>>,
+    /// When its append-only file gets a write, if it has one.
+    pub(super) policy: Policy,
 }
 
-/// A cluster at one moment.
+/// A cluster at one moment: all that the worlds of a plan are built from.
 #[derive(Clone, Debug, Default)]
 pub struct Snapshot {
     /// Its nodes. Those that do not answer come last.
     pub nodes: Vec<Node>,
-}
-
-/// The readings and the settings of all nodes that answer.
-#[derive(Debug, Default)]
-pub(super) struct Facts {
-    readings: BTreeMap<NodeId, Reading>,
-    pub(super) settings: BTreeMap<NodeId, Settings>,
-    /// Only for the nodes that have an append-only file.
-    pub(super) policies: BTreeMap<NodeId, Policy>,
-    /// The nodes that have not listed their jobs, with the reasons.
-    pub(super) unlisted_jobs: BTreeMap<NodeId, String>,
-    /// The options of a command for the login with which the nodes were asked, without its password.
-    pub(super) login: String,
-}
-
-impl Facts {
-    /// Adds the facts of further nodes.
-    pub(super) fn extend(&mut self, Self { readings, settings, policies, unlisted_jobs, .. }: Self) {
-        self.readings.extend(readings);
-        self.settings.extend(settings);
-        self.policies.extend(policies);
-        self.unlisted_jobs.extend(unlisted_jobs);
-    }
-
-    pub(super) fn reading(&self, node: &NodeId) -> Option<&Reading> {
-        self.readings.get(node)
-    }
-
-    /// Returns a field of a node, or `None` if the node has not reported it.
-    pub(super) fn field(&self, node: &NodeId, name: &str) -> Option<&str> {
-        self.reading(node)?.field(name)
-    }
+    /// The nodes that a world takes first where it has a choice.
+    pub(super) preferred: BTreeSet<NodeId>,
 }
 
 impl Node {
@@ -89,11 +71,33 @@ impl Node {
         self.master.is_none()
     }
 
-    /// Asks a member for the facts that a survey does not contain.
-    fn read(member: &mut Member) -> Result<(Self, Facts)> {
+    /// Returns its settings, without those that have no effect under its rules.
+    pub(super) fn effective_settings(&self) -> Settings {
+        self.settings.under(&self.server.all_rules())
+    }
+
+    /// Only nodes of one kind may stand for one another in a small world.
+    pub(super) fn kind(&self) -> Build<'_> {
+        (self.server.rules, &self.server.switches, self.effective_settings())
+    }
+
+    /// Returns a field of INFO or CLUSTER INFO, if it has reported that.
+    pub(super) fn field(&self, name: &str) -> Option<&str> {
+        self.reading.as_ref()?.field(name)
+    }
+
+    /// Whether its reading is known to show something.
+    pub(super) fn shows(&self, fact: fn(&Reading) -> bool) -> bool {
+        self.reading.as_deref().is_some_and(fact)
+    }
+
+    /// Reads the state, the jobs and the settings of a member.
+    fn read(member: &mut Member) -> Result<Self> {
+        let reading = member.read_state()?;
         let peer = &mut member.peer;
-        let reading = Reading::take(peer)?.required(peer)?;
-        reading.cluster.as_ref().map_err(|why| failed(format!("{}: {why}", peer.address())))?;
+        if let Some(why) = reading.info.as_ref().err().or(reading.cluster.as_ref().err()) {
+            return Err(failed(format!("{}: {why}", peer.address())));
+        }
         let mut server = Server::new(|name| reading.field(name), reading.cluster_rules(peer)?.as_deref());
         if server.hands_over() && !peer.hands_over()? {
             server = server.without_jobs();
@@ -101,16 +105,12 @@ impl Node {
         let mut node = Self::of(member, server, reading.number("cluster_current_epoch").unwrap_or(0));
         node.no_failover |= reading.unapplied_write().is_some() && member.flags.any(Flags::REPLICA);
         node.is_volatile = reading.has_aof() != Some(true);
-        let mut facts = Facts::default();
-        facts.settings.insert(node.id, Settings::read(&mut member.peer)?);
-        facts
-            .unlisted_jobs
-            .extend(member.peer.jobs_given(node.id, &reading)?.err().map(|why| (node.id, why)));
+        node.settings = Settings::read(&mut member.peer)?;
+        member.read_jobs(&reading)?;
         if !node.is_volatile || reading.says("handover_files", "aof") {
-            facts.policies.insert(node.id, Policy::read(&mut member.peer)?);
+            node.policy = Policy::read(&mut member.peer)?;
         }
-        facts.readings.insert(node.id, reading);
-        Ok((node, facts))
+        Ok(Self { reading: Some(reading), ..node })
     }
 
     /// Returns what the view of a member shows of it. `current` is its current epoch.
@@ -130,6 +130,9 @@ impl Node {
             no_failover: is_replica && member.flags.any(Flags::NOFAILOVER),
             is_volatile: false,
             is_down: false,
+            settings: Settings::default(),
+            reading: None,
+            policy: Policy::default(),
         }
     }
 
@@ -148,8 +151,11 @@ impl Node {
             view: others.chain([seen.clone()]).collect(),
             server: by.server.clone(),
             no_failover: seen.flags.any(Flags::NOFAILOVER),
+            is_volatile: by.is_volatile,
             is_down: true,
-            ..*by
+            settings: Settings::default(),
+            reading: None,
+            policy: Policy::default(),
         }
     }
 }
@@ -160,32 +166,17 @@ impl Snapshot {
     /// # Errors
     /// When a member does not answer, or its answer is invalid.
     pub fn read(survey: &mut Survey) -> Result<Self> {
-        Ok(Self::read_with_facts(survey)?.0)
-    }
-
-    /// Like [`Self::read`], and keeps what the nodes have reported.
-    pub(super) fn read_with_facts(survey: &mut Survey) -> Result<(Self, Facts)> {
-        let limit = survey.access.patience.saturating_mul(3);
-        let members = std::mem::take(&mut survey.members);
-        let count = members.len();
-        let answers = side_by_side(members, limit, |mut member| {
-            let node = Node::read(&mut member);
-            (member, node)
-        });
-        let user = survey.access.user.as_ref().map(|user| format!("--user {} ", quote(user)));
-        let login = user.unwrap_or_default() + survey.access.password.as_ref().map_or("", |_| "-a PASSWORD ");
-        let (mut nodes, mut facts) = (Vec::with_capacity(count), Facts { login, ..Facts::default() });
-        let read: Vec<_>;
-        (survey.members, read) = answers.into_iter().flatten().unzip();
-        for node in read {
-            let (node, own) = node?;
-            facts.extend(own);
-            nodes.push(node);
-        }
+        let (count, limit) = (survey.members.len(), survey.access.patience.saturating_mul(3));
+        let nodes: Vec<Node> =
+            survey.ask_each(limit, Node::read).into_iter().map(|(_, node)| node).collect::<Result<_>>()?;
         if nodes.len() < count {
             return Err(failed("a node did not answer in time"));
         }
-        Ok((Self::with_absent(nodes, survey), facts))
+        Ok(Self::with_absent(nodes, survey))
+    }
+
+    pub(super) fn of(nodes: Vec<Node>) -> Self {
+        Self { nodes, preferred: BTreeSet::new() }
     }
 
     /// Returns the cluster of saved views, in which all nodes run this server.
@@ -202,7 +193,7 @@ impl Snapshot {
     /// Adds the nodes that do not answer to those that do.
     fn with_absent(mut nodes: Vec<Node>, survey: &Survey) -> Self {
         if survey.absent.is_empty() {
-            return Self { nodes };
+            return Self::of(nodes);
         }
         let views: Vec<BTreeMap<NodeId, &Seen>> =
             nodes.iter().map(|by| by.view.iter().map(|seen| (seen.id, seen)).collect()).collect();
@@ -215,7 +206,7 @@ impl Snapshot {
         };
         let absent: Vec<Node> = survey.absent.iter().filter_map(|absent| described(&absent.id)).collect();
         nodes.extend(absent);
-        Self { nodes }
+        Self::of(nodes)
     }
 
     /// Returns the node with this name.
@@ -258,5 +249,36 @@ impl Snapshot {
     /// Returns the address of a node.
     pub(crate) fn address(&self, id: &NodeId) -> &str {
         self.node(id).map_or("?", |n| &n.address)
+    }
+
+    /// Returns a copy of the cluster for each kind of master with each kind of replica that such a master
+    /// has. In each copy these nodes come first, so the worlds of all copies have each kind in each role.
+    /// The second value counts the copies beyond [`MAX_LINEUPS`], which are left out.
+    pub(super) fn lineups(&self) -> (Vec<Self>, usize) {
+        let mut shards: BTreeMap<(Build<'_>, Option<Build<'_>>), BTreeSet<NodeId>> = BTreeMap::new();
+        for replica in self.nodes.iter().filter(|n| !n.is_down) {
+            if let Some(master) = replica.master.and_then(|id| self.node(&id)) {
+                let kinds = (master.kind(), Some(replica.kind()));
+                shards.entry(kinds).or_default().extend([master.id, replica.id]);
+            }
+        }
+        let followed: BTreeSet<NodeId> = shards.values().flatten().copied().collect();
+        let is_uniform = self.nodes.iter().filter(|n| !n.is_down).map(|n| n.kind());
+        if is_uniform.collect::<BTreeSet<_>>().len() <= 1 {
+            return (vec![self.clone()], 0);
+        }
+        for master in self.voters().filter(|n| !followed.contains(&n.id)) {
+            shards.entry((master.kind(), None)).or_default().insert(master.id);
+        }
+        if shards.is_empty() {
+            return (vec![self.clone()], 0);
+        }
+        let left_out = shards.len().saturating_sub(MAX_LINEUPS);
+        let lineup = |preferred: BTreeSet<NodeId>| {
+            let mut nodes = self.nodes.clone();
+            nodes.sort_by_key(|n| (n.is_down, !preferred.contains(&n.id)));
+            Self { nodes, preferred }
+        };
+        (shards.into_values().take(MAX_LINEUPS).map(lineup).collect(), left_out)
     }
 }

@@ -13,7 +13,7 @@ use std::sync::LazyLock;
 use slotproof_model::check::scenario::{Evidence, Scenario};
 
 use super::trial::Trial;
-use super::tried::{Finding, Harm, Tried};
+use super::tried::{Harm, Tried, Violation};
 
 /// Each row is a world that was explored to the end. It has the digest, the number of states,
 /// whether unreplicated writes were lost, and each violated property with its harm.
@@ -42,7 +42,7 @@ static ROWS: LazyLock<HashMap<&str, &str>> =
 pub(super) fn verdict(trial: &Trial, scenario: &Scenario) -> Option<Tried> {
     let mut words = ROWS.get(digest(scenario)?.as_str())?.split(' ');
     let (states, unreplicated_writes_lost) = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
-    let findings: Vec<Finding> = words.map(finding).collect::<Option<_>>()?;
+    let findings: Vec<Violation> = words.map(finding).collect::<Option<_>>()?;
     Some(Tried {
         hazard: trial.hazard.filter(|_| findings.iter().any(|it| it.harm >= Harm::Unreachable)),
         findings,
@@ -59,11 +59,11 @@ pub(super) fn verdict(trial: &Trial, scenario: &Scenario) -> Option<Tried> {
 }
 
 /// Reads a word such as `S6=KeyLost`.
-fn finding(word: &str) -> Option<Finding> {
+fn finding(word: &str) -> Option<Violation> {
     let (property, name) = word.split_once('=')?;
     let harms = [Harm::Untidy, Harm::KeyReturns, Harm::Unreachable, Harm::KeyLost];
     let harm = harms.into_iter().find(|harm| format!("{harm:?}") == name)?;
-    Some(Finding { harm, property: property.into(), complaint: harm.sentence().into(), steps: Vec::new() })
+    Some(Violation { harm, property: property.into(), complaint: harm.sentence().into(), steps: Vec::new() })
 }
 
 /// Returns the 128 bits of FNV-1a for the file of a world.

@@ -6,13 +6,13 @@ use std::collections::{BTreeSet, HashSet};
 
 use slotproof_model::check::scenario::Scenario;
 
-use super::cluster::{Cluster, MAX_LINEUPS};
 use super::crashes::{End, includes};
 use super::faults::REPLICATION_STREAM;
 use super::laboratory::{BeforeSearch, Laboratory};
 use super::notes::Notes;
 use super::report::Report;
 use super::server::RulesUsed;
+use super::snapshot::{MAX_LINEUPS, Snapshot};
 use super::trial::{Round, Trial};
 use super::tried::{Cause, Harm, Tried};
 use super::{Answer, Limits, Part, Way, remedy, stored};
@@ -31,7 +31,7 @@ struct World {
 /// A plan that is being made.
 struct Study<'a> {
     /// The cluster, once for each kind of its shards.
-    lineups: Vec<Cluster>,
+    lineups: Vec<Snapshot>,
     parts: &'a [Box<dyn Part>],
     limits: &'a Limits,
     way: Way,
@@ -44,7 +44,7 @@ struct Study<'a> {
 
 /// Explores the worlds of all parts. Where something is lost, explores other ways too.
 pub(super) fn answer(
-    snapshot: &Cluster,
+    snapshot: &Snapshot,
     entry: &str,
     parts: &[Box<dyn Part>],
     how: (&Limits, Way),
@@ -55,7 +55,7 @@ pub(super) fn answer(
 
 /// Like [`answer`]. With `before_search`, only the worlds without a stored verdict are explored.
 pub(super) fn answer_with(
-    snapshot: &Cluster,
+    snapshot: &Snapshot,
     entry: &str,
     parts: &[Box<dyn Part>],
     (limits, way): (&Limits, Way),

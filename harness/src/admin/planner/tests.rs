@@ -14,13 +14,14 @@ use super::laboratory::Laboratory;
 use super::notes::Notes;
 use super::settings::Settings;
 use super::slots::{Pair, pairs};
+use super::snapshot::Snapshot;
 use super::trial::{Round, Trial};
 use super::*;
 use crate::admin::manager::{Seen, set_of};
 
 /// Returns a cluster in which all nodes agree. Each master has its slots and an epoch, and each
 /// replica follows a master.
-pub(super) fn cluster(masters: &[(std::ops::Range<u16>, u64)], replicas: &[usize], rules: &str) -> Cluster {
+pub(super) fn cluster(masters: &[(std::ops::Range<u16>, u64)], replicas: &[usize], rules: &str) -> Snapshot {
     let id = |n: usize| format!("{n:040x}").parse::<NodeId>().expect("a name");
     let nodes: Vec<(Option<usize>, SlotSet, u64)> = masters
         .iter()
@@ -52,10 +53,11 @@ pub(super) fn cluster(masters: &[(std::ops::Range<u16>, u64)], replicas: &[usize
         no_failover: false,
         is_volatile: false,
         is_down: false,
+        settings: Settings::defaults(),
+        reading: None,
+        policy: Default::default(),
     };
-    let snapshot = Snapshot { nodes: nodes.iter().enumerate().map(node).collect() };
-    let settings = snapshot.nodes.iter().map(|n| (n.id, Settings::defaults())).collect();
-    Cluster { snapshot, settings, ..Cluster::default() }
+    Snapshot::of(nodes.iter().enumerate().map(node).collect())
 }
 
 /// Longer than any machine needs, so that a verdict does not depend on its speed.
@@ -66,7 +68,7 @@ const ONE_POWER_FAILURE: Faults = Faults { crashes: 0, power_failures: 1, cuts: 
 const ONE_CUT: Faults = Faults { crashes: 0, power_failures: 0, cuts: 1 };
 
 /// The first slots move from the first master to the second.
-fn pair(snapshot: &Cluster, slots: u16) -> Pair {
+fn pair(snapshot: &Snapshot, slots: u16) -> Pair {
     let (from, to) = (snapshot.nodes[0].id, snapshot.nodes[1].id);
     let moves: Vec<Move> = (0..slots).map(|slot| Move { slot, from, to }).collect();
     pairs(&moves).remove(0)
@@ -142,7 +144,6 @@ fn names_matter_only_for_nodes_that_take_new_epochs() {
             .iter_mut()
             .for_each(|seen| (seen.id, seen.master) = (renamed(seen.id), seen.master.map(renamed)));
     }
-    snapshot.settings = snapshot.nodes.iter().map(|n| (n.id, Settings::defaults())).collect();
     let [by_role, by_name] = [true, false].map(|by_role| {
         let mut pair = pair(&snapshot, 10);
         pair.by_role = by_role;
@@ -172,7 +173,11 @@ fn many_pairs_of_masters_have_few_worlds() {
 }
 
 /// Plans a reshard of the first slots from the first master to the second.
-fn planned(snapshot: &Cluster, slots: u16, by: Tool, faults: Faults) -> Answer {
+fn settings(snapshot: &mut Snapshot, id: NodeId) -> &mut Settings {
+    &mut snapshot.nodes.iter_mut().find(|it| it.id == id).expect("a node").settings
+}
+
+fn planned(snapshot: &Snapshot, slots: u16, by: Tool, faults: Faults) -> Answer {
     let limits = Limits { faults, by, time: UNLIMITED };
     let part = Box::new(pair(snapshot, slots));
     let report = study::answer(
@@ -284,7 +289,7 @@ fn a_reshard_without_replicas_survives_two_crashes() {
 }
 
 /// Returns the worlds of a reshard in which exactly these crashes happen, one thing at a time.
-fn worlds_with(snapshot: &Cluster, kinds: &[Kind]) -> Vec<Trial> {
+fn worlds_with(snapshot: &Snapshot, kinds: &[Kind]) -> Vec<Trial> {
     let faults = Faults { crashes: kinds.len() as u8, ..ONE_CRASH };
     let mut trials = pair(snapshot, 10).trials(snapshot, faults, &Way::default());
     trials.retain(|it| {
@@ -333,8 +338,8 @@ fn the_file_of_each_world_reads_back_as_that_world() {
     snapshot.nodes[2].view.pop();
     snapshot.nodes[2].view[3].flags = Flags::MASTER.with(Flags::PFAIL);
     snapshot.nodes[4].no_failover = true;
-    snapshot.settings.remove(&other);
-    snapshot.settings.get_mut(&replica).expect("a node").set("cluster-replica-validity-factor", "0");
+    *settings(&mut snapshot, other) = Settings::default();
+    settings(&mut snapshot, replica).set("cluster-replica-validity-factor", "0");
     let parts: [(&dyn Part, _); 4] = [
         (&pair(&snapshot, 10), None),
         (&pair(&snapshot, 10), Some(Atomic::Valkey)),
@@ -420,7 +425,7 @@ fn a_loss_by_two_crashes_is_laid_to_the_change_only_if_it_needs_the_change() {
 #[test]
 fn a_loss_that_the_verdict_leaves_out_hides_no_value_of_an_unknown_directive() {
     let mut snapshot = cluster(&masters(3), &[1], "hardened");
-    snapshot.settings.values_mut().for_each(|it| it.set("cluster-require-full-coverage", "?"));
+    snapshot.nodes.iter_mut().for_each(|it| it.settings.set("cluster-require-full-coverage", "?"));
     let world = worlds_with(&snapshot, &[("target", End::Death), ("target's", End::Death)]).remove(0);
     let trials = studied(&snapshot, |_| vec![world.clone()]).answer.trials;
     let results = trials.iter().map(|it| (it.cause, it.scenario.contains("require_full_coverage = false")));
@@ -446,7 +451,7 @@ fn a_new_master_is_replaced_before_it_has_a_slot_if_the_rules_allow_it() {
 #[test]
 fn no_failover_removes_no_crash_from_the_search() {
     let mut snapshot = cluster(&masters(5), &[0, 1], "redis_7_0");
-    let deaths = |snapshot: &Cluster| {
+    let deaths = |snapshot: &Snapshot| {
         let trials = pair(snapshot, 10).trials(snapshot, ONE_CRASH, &Way::default());
         let of_pair = |it: &Trial| matches!(it.crashes[..], [("source" | "target", End::Death)]);
         trials.into_iter().filter(of_pair).map(|it| it.scenario).collect::<Vec<_>>()
@@ -488,25 +493,25 @@ fn a_migration_that_never_runs_is_not_called_safe() {
 struct Chosen([Vec<Trial>; 2]);
 
 impl Part for Chosen {
-    fn sentence(&self, _: &Cluster) -> String {
+    fn sentence(&self, _: &Snapshot) -> String {
         String::new()
     }
 
-    fn trials(&self, _: &Cluster, _: Faults, way: &Way) -> Vec<Trial> {
+    fn trials(&self, _: &Snapshot, _: Faults, way: &Way) -> Vec<Trial> {
         self.0[usize::from(way.rules.is_some())].clone()
     }
 
-    fn other_ways(&self, snapshot: &Cluster, way: &Way) -> Vec<(String, Way)> {
+    fn other_ways(&self, snapshot: &Snapshot, way: &Way) -> Vec<(String, Way)> {
         Vec::from_iter(part::hardened(snapshot, way))
     }
 
-    fn left_out(&self, _: &Cluster, _: u8, _: &Way) -> Vec<&'static str> {
+    fn left_out(&self, _: &Snapshot, _: u8, _: &Way) -> Vec<&'static str> {
         Vec::new()
     }
 }
 
 /// Returns the report of a plan that has only these worlds.
-fn studied(snapshot: &Cluster, worlds: impl Fn(&Way) -> Vec<Trial>) -> Report {
+fn studied(snapshot: &Snapshot, worlds: impl Fn(&Way) -> Vec<Trial>) -> Report {
     let part = Chosen([None, Some("hardened")].map(|rules| worlds(&Way { rules, ..Way::default() })));
     let limits = Limits { faults: ONE_CRASH, by: Tool::Slotproof, time: UNLIMITED };
     study::answer(snapshot, "", &[Box::new(part)], (&limits, Way::default()), Notes::default())
@@ -585,8 +590,8 @@ fn each_kind_of_replica_comes_first_in_some_lineup() {
     let mut snapshot = cluster(&masters(3), &[0, 0, 0], "redis_7_0");
     assert_eq!(snapshot.lineups().0.len(), 1);
     let [master, usual, other] = [0, 3, 5].map(|n| snapshot.nodes[n].id);
-    snapshot.settings.get_mut(&other).expect("a node").set("cluster-replica-validity-factor", "0");
-    let first = |lineup: &Cluster| lineup.replica_of(&master).map(|n| n.id);
+    settings(&mut snapshot, other).set("cluster-replica-validity-factor", "0");
+    let first = |lineup: &Snapshot| lineup.replica_of(&master).map(|n| n.id);
     let chosen: std::collections::BTreeSet<_> = snapshot.lineups().0.iter().filter_map(first).collect();
     assert_eq!(chosen, [usual, other].into());
 }

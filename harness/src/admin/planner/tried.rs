@@ -92,7 +92,7 @@ pub enum Cause {
 
 /// A violation, with the shortest way to it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Finding {
+pub struct Violation {
     /// How bad it is.
     pub harm: Harm,
     /// The property that is violated.
@@ -113,7 +113,7 @@ pub struct Tried {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub moment: Option<String>,
     /// What was found, the worst first.
-    pub findings: Vec<Finding>,
+    pub findings: Vec<Violation>,
     /// The number of crashes that could happen.
     pub crashes: usize,
     /// Whether commands, requests and crashes waited until the nodes had dealt with the last one.
@@ -185,7 +185,7 @@ fn harm_of(property: &str) -> Option<Harm> {
     HARMS.iter().find(|(name, _)| *name == property).map(|(_, harm)| *harm)
 }
 
-impl Finding {
+impl Violation {
     /// Translates a result of the checker, if it is a violation.
     fn of(result: &Judged, words: &Words) -> Option<Self> {
         let story = result.story.as_ref();
@@ -241,8 +241,9 @@ impl Tried {
     /// Translates the result of a search. No other part of a plan judges one.
     pub(super) fn of(trial: &Trial, run: &Run) -> Result<Self, ScenarioError> {
         let (found, bounds) = (&run.findings, gaps(run));
-        let mut findings =
-            Vec::from_iter(found.results.iter().filter_map(|it| Some((Finding::of(it, &trial.words)?, it))));
+        let mut findings = Vec::from_iter(
+            found.results.iter().filter_map(|it| Some((Violation::of(it, &trial.words)?, it))),
+        );
         findings.sort_by_key(|(f, _)| (std::cmp::Reverse(f.harm), f.steps.len()));
         let names_stage = trial.hazard.is_some() && matches!(trial.crashes[..], [(_, End::Death)]);
         let story = findings.first().and_then(|(_, it)| it.story.as_ref()).filter(|_| !names_stage);

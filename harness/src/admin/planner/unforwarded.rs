@@ -10,7 +10,7 @@ use slotproof_model::recipe::Atomic;
 use super::notes::Notes;
 use super::snapshot::Snapshot;
 use super::trial::Round;
-use super::tried::{Finding, Harm, Tried};
+use super::tried::{Harm, Tried, Violation};
 use crate::admin::Result;
 use crate::admin::client::info::Info;
 use crate::admin::manager::{Move, Survey};
@@ -90,7 +90,7 @@ pub(super) fn check(
 fn wrong_database(survey: &mut Survey, moves: &[Move]) -> Result<Option<Tried>> {
     for master in BTreeSet::from_iter(moves.iter().flat_map(|it| [it.from, it.to])) {
         let Some(database) = survey.peer(&master)?.further_database()? else { continue };
-        let finding = Finding {
+        let finding = Violation {
             harm: Harm::KeyLost,
             property: "S6".into(),
             complaint: format!(
@@ -172,6 +172,6 @@ fn loss(fault: String, source: &str, page: &str, steps: Vec<String>) -> Tried {
         "INFO commandstats shows that clients of {source} use such commands, and docs/findings/{page} repeats \
          the loss on a real server"
     );
-    let finding = Finding { harm: Harm::KeyLost, property: "S6".into(), complaint, steps };
+    let finding = Violation { harm: Harm::KeyLost, property: "S6".into(), complaint, steps };
     Tried { findings: vec![finding], round: Round::Delays, ..Tried::without_world(fault) }
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use slotproof_model::{NodeId, key_slot};
 
-use super::cluster::Cluster;
+use super::snapshot::Snapshot;
 use crate::admin::Result;
 use crate::admin::manager::{Move, Survey, counted, quote};
 use crate::admin::observe::{Checked, Reading};
@@ -18,7 +18,7 @@ use crate::admin::reshard::Claim;
 /// When a replica stops answering.
 pub(super) fn reads_at_replicas(
     survey: &mut Survey,
-    cluster: &Cluster,
+    cluster: &Snapshot,
     moves: &[Move],
 ) -> Result<Option<String>> {
     let sources = BTreeSet::from_iter(moves.iter().map(|it| it.from));

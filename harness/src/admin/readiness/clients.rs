@@ -3,13 +3,13 @@
 
 use std::collections::BTreeMap;
 
-use super::answer::{Lack, Weight};
 use super::context::Check;
 use super::nodes::Node;
 use super::users::{Missing, User};
 use crate::admin::Result;
 use crate::admin::client::info::{Told, refusal};
 use crate::admin::client::short;
+use crate::admin::findings::{Kind, Weight};
 use crate::admin::observe::{Commands, Reading, described};
 use crate::admin::resp::Value;
 
@@ -22,13 +22,13 @@ const ONLY_USER: &str = "user default on nopass ~* &* +@all";
 
 /// A list that is compared, and a request that needs the right to read it.
 struct List {
-    lack: Lack,
+    kind: Kind,
     request: &'static [&'static str],
 }
 
-const USERS: List = List { lack: Lack::Users, request: &["ACL", "LIST"] };
-const COMMANDS: List = List { lack: Lack::Commands, request: &["COMMAND", "INFO", "get"] };
-const FUNCTIONS: List = List { lack: Lack::Functions, request: &["FUNCTION", "LIST"] };
+const USERS: List = List { kind: Kind::Users, request: &["ACL", "LIST"] };
+const COMMANDS: List = List { kind: Kind::Commands, request: &["COMMAND", "INFO", "get"] };
+const FUNCTIONS: List = List { kind: Kind::Functions, request: &["FUNCTION", "LIST"] };
 
 impl Check<'_> {
     /// Checks the commands and the users. `weight` is that of a user who would miss something.
@@ -48,7 +48,7 @@ impl Check<'_> {
                  send CONFIG RESETSTAT to {from}",
                 names.to_uppercase().replace('|', " ")
             );
-            self.answer.refuse(Lack::Commands, node.id, text);
+            self.answer.refuse(Kind::Commands, node.id, text);
         }
         let (mut needed, present) = match (self.users(owner)?, self.users(node)?) {
             (Ok(needed), Ok(present)) => (
@@ -84,7 +84,7 @@ impl Check<'_> {
                 let text = format!(
                     "{name} allows some users less than {from} does: {list}. Give them the same rules"
                 );
-                self.answer.add(weight, Lack::Users, node.id, text);
+                self.answer.weigh(weight, Kind::Users, node.id, text);
             }
         }
         Ok(())
@@ -103,7 +103,7 @@ impl Check<'_> {
                         "{name} lacks these libraries of functions of {from}, or has other code for them: {names}. \
                          Load them there with FUNCTION LOAD REPLACE"
                     );
-                    self.answer.refuse(Lack::Functions, node.id, text);
+                    self.answer.refuse(Kind::Functions, node.id, text);
                 }
             }
             (Err(why), _) | (_, Err(why)) => {
@@ -131,7 +131,7 @@ impl Check<'_> {
             let text = format!(
                 "{name} lacks these users of {from}: {names}. Their clients could not log in. Add them there"
             );
-            self.answer.add(weight, Lack::Users, node.id, text);
+            self.answer.weigh(weight, Kind::Users, node.id, text);
         }
     }
 
@@ -163,7 +163,7 @@ impl Check<'_> {
             false => (Weight::Unknown, format!("{question} ({why})")),
             true => (Weight::Unknown, format!("{question} ({why}; {grant})")),
         };
-        self.answer.add(weight, list.lack, nodes[1].id, text);
+        self.answer.weigh(weight, list.kind, nodes[1].id, text);
         Ok(())
     }
 

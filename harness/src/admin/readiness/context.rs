@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 
 use slotproof_model::NodeId;
 
-use super::answer::Readiness;
 use super::keys::Keys;
 use super::nodes::{Node, Nodes};
+use crate::admin::findings::Findings;
 use crate::admin::manager::Survey;
 pub(crate) use crate::admin::manager::bytes;
 
@@ -15,7 +15,7 @@ pub(crate) use crate::admin::manager::bytes;
 pub(super) struct Check<'a> {
     pub(super) survey: &'a mut Survey,
     pub(super) nodes: &'a Nodes,
-    pub(super) answer: Readiness,
+    pub(super) answer: Findings,
     /// Whether the owner of the slots stays in the cluster with its users.
     pub(super) owner_stays: bool,
     /// The end of the time that all replicas together get to catch up.
@@ -38,7 +38,7 @@ impl<'a> Check<'a> {
         Self {
             survey,
             nodes,
-            answer: Readiness::default(),
+            answer: Findings::default(),
             owner_stays: false,
             lag_deadline: None,
             versions: BTreeMap::new(),

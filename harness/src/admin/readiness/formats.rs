@@ -6,11 +6,11 @@ use std::collections::BTreeSet;
 use slotproof_node::data::EncodingLimits;
 use slotproof_node::rdb::{self, BadPayload};
 
-use super::answer::{Lack, Weight};
 use super::context::{Check, Transfer, key_name};
 use super::nodes::Node;
 use crate::admin::Result;
 use crate::admin::client::short;
+use crate::admin::findings::{Kind, Weight};
 use crate::admin::resp::Value;
 
 /// The last RDB version that Redis and Valkey have in common, and the first one of Valkey alone.
@@ -55,12 +55,12 @@ impl Check<'_> {
             );
             // Slots without keys can move, unless a client writes meanwhile.
             let weight = if keys.count > 0 { Weight::Obstacle } else { Weight::Warning };
-            self.answer.add(weight, Lack::Data, reader.id, text);
+            self.answer.weigh(weight, Kind::Data, reader.id, text);
         }
         // Servers of one program may have different modules.
         if typed.len() < names.len() && (is_mixed || !source.is_slotproof()) {
             self.answer.doubt(
-                Lack::Data,
+                Kind::Data,
                 source.id,
                 format!("which types the keys of {} have, because it refuses TYPE", source.address),
             );
@@ -84,7 +84,7 @@ impl Check<'_> {
         };
         if accepts.is_none() && transfer.keys.count > 0 {
             self.answer.doubt(
-                Lack::Data,
+                Kind::Data,
                 reader.id,
                 format!(
                     "whether {} ({}) reads the dumps of {} ({})",
@@ -156,7 +156,7 @@ impl Check<'_> {
         }
         let (Some(needed), Some(loaded)) = (self.modules(source)?, self.modules(reader)?) else {
             self.answer.doubt(
-                Lack::Data,
+                Kind::Data,
                 reader.id,
                 format!("whether {} has the modules of {}: {has}", reader.address, source.address),
             );
@@ -207,7 +207,7 @@ impl Check<'_> {
         }
         let question = format!("whether {} reads all keys of {}", reader.address, source.address);
         if is_refused {
-            self.answer.doubt(Lack::Data, reader.id, format!("{question}, because that node refuses DUMP"));
+            self.answer.doubt(Kind::Data, reader.id, format!("{question}, because that node refuses DUMP"));
         }
         Ok(None)
     }
@@ -220,7 +220,7 @@ impl Check<'_> {
         }
         let reply = self.survey.peer(&reader.id)?.call(&["COMMAND", "INFO", "hpexpireat"])?;
         if !matches!(&reply, Value::Array(commands) if matches!(commands[..], [Value::Array(_)])) {
-            self.answer.doubt(Lack::Data, reader.id, format!(
+            self.answer.doubt(Kind::Data, reader.id, format!(
                 "whether {} reads all keys of {}: some hashes there have fields that expire, and it does not \
                  list the command HPEXPIREAT",
                 reader.address, source.address

@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-use super::answer::Lack;
 use super::context::{Check, Transfer, bytes, key_name};
 use super::nodes::Node;
+use crate::admin::findings::Kind;
 use crate::admin::manager::counted;
 
 /// The assumed speed of MIGRATE, in bytes of memory for each millisecond.
@@ -36,7 +36,7 @@ impl Check<'_> {
                  the commands for lengths). A large key can block it until a replica replaces it",
                 counted(keys.refused, "key")
             );
-            self.answer.doubt(Lack::Room, source.id, question);
+            self.answer.doubt(Kind::Room, source.id, question);
         }
         let time = |bytes: u64| Duration::from_millis(bytes / BYTES_PER_MS);
         // The speed is an estimate, so half of the node timeout is too long already.
@@ -53,7 +53,7 @@ impl Check<'_> {
             names += &format!(" and {} more", slow.len() - MAX_NAMED);
         }
         let found = format!("{from} has {}: {names}", counted(slow.len(), "large key"));
-        self.answer.warn(Lack::SlowDeletion, source.id, format!(
+        self.answer.warn(Kind::SlowDeletion, source.id, format!(
             "{found}. A job sends the elements of a key in parts, but {from} may answer nothing while it deletes the key"
         ));
         let blocks = format!(
@@ -61,11 +61,11 @@ impl Check<'_> {
             longest.as_secs_f64()
         );
         let Some(too_long) = too_long else {
-            self.answer.warn(Lack::LargeKey, source.id, blocks);
+            self.answer.warn(Kind::LargeKey, source.id, blocks);
             let question = format!(
                 "whether a large key costs {from} its role, because it does not report cluster-node-timeout"
             );
-            return self.answer.doubt(Lack::LargeKey, source.id, question);
+            return self.answer.doubt(Kind::LargeKey, source.id, question);
         };
         let advice = format!(
             "Split or delete the key, or set cluster-node-timeout to {} or more at all nodes while the slots move",
@@ -73,16 +73,16 @@ impl Check<'_> {
         );
         let is_replaceable = |master: &Node| self.nodes.replicas_of(master.id).any(|n| !n.no_failover);
         if longest < too_long {
-            self.answer.warn(Lack::LargeKey, source.id, blocks);
+            self.answer.warn(Kind::LargeKey, source.id, blocks);
         } else if is_replaceable(source) || is_replaceable(target) {
             self.answer.refuse(
-                Lack::LargeKey,
+                Kind::LargeKey,
                 source.id,
                 format!("{blocks}. A replica may replace its master in this time. {advice}"),
             );
         } else {
             self.answer.warn(
-                Lack::LargeKey,
+                Kind::LargeKey,
                 source.id,
                 format!("{blocks}. The cluster may be down in this time. {advice}"),
             );

@@ -5,14 +5,15 @@ use std::time::Duration;
 
 use slotproof_model::NodeId;
 
-use super::answer::{Lack, Readiness, Weight};
 use super::context::{Check, Transfer};
 use super::keys::{ALL, Budget, Effort, FIRST, Keys, THOROUGH};
 use super::nodes::{Node, Nodes};
 use super::room::Filling;
 use crate::admin::Result;
 use crate::admin::client::short;
-use crate::admin::manager::{Move, Survey, counted, followers, jobs, ranges_text, set_of};
+use crate::admin::findings::replicas::followers;
+use crate::admin::findings::{Findings, Kind, Weight};
+use crate::admin::manager::{Move, Survey, counted, jobs, ranges_text, set_of};
 use crate::admin::observe::{Checked, LargeKeys};
 
 /// The greatest numbers of slots and keys that one check clears for a move key by key. They cover a
@@ -39,7 +40,7 @@ pub(crate) struct NextMove<'a> {
 ///
 /// # Errors
 /// When a node does not answer.
-pub(crate) fn of_moves(survey: &mut Survey, moves: &[Move], effort: Effort) -> Result<(Readiness, Checked)> {
+pub(crate) fn of_moves(survey: &mut Survey, moves: &[Move], effort: Effort) -> Result<(Findings, Checked)> {
     let mut slots: BTreeMap<(NodeId, NodeId), Vec<u16>> = BTreeMap::new();
     moves.iter().for_each(|it| slots.entry((it.to, it.from)).or_default().push(it.slot));
     let pairs: BTreeSet<[NodeId; 2]> = slots.keys().map(|&(to, from)| [from, to]).collect();
@@ -48,12 +49,12 @@ pub(crate) fn of_moves(survey: &mut Survey, moves: &[Move], effort: Effort) -> R
     check.shards_serve(&pairs);
     check.targets_are_empty(moves)?;
     for master in BTreeSet::from_iter(pairs.iter().flatten()).into_iter().filter_map(|id| nodes.get(id)) {
-        for follower in followers::find(check.survey, master.id, &master.reading) {
+        for follower in followers(check.survey, master.id, &master.reading) {
             let text = format!(
                 "{}. Stop such a node: it prevents a hand-over, and confirms writes although it cannot be elected",
                 follower.text
             );
-            check.answer.warn(Lack::Data, master.id, text);
+            check.answer.warn(Kind::Data, master.id, text);
         }
     }
     let (mut budget, mut transfers) = (Budget::new(slots.len(), FIRST), Vec::new());
@@ -109,7 +110,7 @@ pub(crate) fn of_moves(survey: &mut Survey, moves: &[Move], effort: Effort) -> R
 ///
 /// # Errors
 /// When a node stops answering during the check.
-pub(crate) fn of_next_move(survey: &mut Survey, next: NextMove<'_>) -> Result<(Readiness, Filling, usize)> {
+pub(crate) fn of_next_move(survey: &mut Survey, next: NextMove<'_>) -> Result<(Findings, Filling, usize)> {
     let NextMove { pair, slots, is_first, .. } = next;
     let mut cleared = 0;
     let nodes = Nodes::of_shards(survey, pair);
@@ -122,12 +123,12 @@ pub(crate) fn of_next_move(survey: &mut Survey, next: NextMove<'_>) -> Result<(R
         }
         cleared = check.next_keys(source, target, next)?;
     }
-    let filling = Filling::of(pair, slots, nodes.shard(pair[1]).map(|node| (node.id, &node.reading)));
+    let filling = Filling::of(pair, slots, nodes.shard(pair[1]).map(|node| (node.id, &*node.reading)));
     Ok((check.answer, filling, cleared))
 }
 
 /// Checks only that the shards of these sources and targets are whole, serve, and are in sync.
-pub(crate) fn of_pairs(survey: &mut Survey, pairs: &BTreeSet<[NodeId; 2]>) -> Readiness {
+pub(crate) fn of_pairs(survey: &mut Survey, pairs: &BTreeSet<[NodeId; 2]>) -> Findings {
     let nodes = Nodes::of_shards(survey, pairs.iter().flatten().copied());
     let mut check = Check::new(survey, &nodes);
     check.shards_serve(pairs);
@@ -238,14 +239,14 @@ impl Check<'_> {
             let peer = self.survey.peer(&target)?;
             let held = peer.keys_in_slots(&slots)?;
             if !held.is_empty() {
-                self.answer.refuse(Lack::Data, target, format!(
+                self.answer.refuse(Kind::Data, target, format!(
                 "{name} holds {} of slots that it is to get: {}. After the move clients would find these old keys, also \
                  those that they have deleted. First: slotproof cluster fix {entry}",
                 counted(held.values().copied().fold(0, usize::saturating_add), "key"),
                 short(&ranges_text(&set_of(held.into_keys()))),
             ));
             } else if let hidden @ 1.. = peer.hidden_keys()? {
-                self.answer.refuse(Lack::Data, target, format!(
+                self.answer.refuse(Kind::Data, target, format!(
                 "{name} hides {} of slots that it does not own, and does not show which slots these are. If it gets \
                  such a slot, clients find these old keys. First: slotproof cluster fix {entry}",
                 counted(hidden, "key")

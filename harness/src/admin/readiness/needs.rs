@@ -9,8 +9,8 @@ use slotproof_model::recipe::membership::Step;
 
 use super::answer::refuse_because;
 use super::nodes::Nodes;
+use super::replacement::{Replacement, Stage};
 use crate::admin::Result;
-use crate::admin::manager::replacement::{Replacement, Stage};
 use crate::admin::manager::{Move, Survey};
 use crate::admin::observe::probes;
 

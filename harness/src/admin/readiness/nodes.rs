@@ -1,6 +1,7 @@
-//! What nodes report about themselves at the time of a check.
+//! The nodes of a check. They share their readings with the survey, which the check needs for its requests.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use slotproof_model::{Flags, NodeId};
 
@@ -15,20 +16,20 @@ pub(super) struct Node {
     pub(super) master: Option<NodeId>,
     /// Whether it has `cluster-replica-no-failover yes`.
     pub(super) no_failover: bool,
-    pub(super) reading: Reading,
+    pub(super) reading: Arc<Reading>,
 }
 
 /// The nodes of a check, without those that do not answer.
 pub(super) struct Nodes(BTreeMap<NodeId, Node>);
 
 impl Node {
-    fn read(member: &mut Member) -> Option<Self> {
+    fn of(member: &Member) -> Option<Self> {
         Some(Self {
             id: member.id,
             address: member.address(),
             master: member.master.filter(|_| !member.is_master()),
             no_failover: member.flags.any(Flags::NOFAILOVER),
-            reading: Reading::take(&mut member.peer).ok().filter(|reading| !reading.is_busy)?,
+            reading: member.facts.reading.clone().filter(|reading| !reading.is_busy)?,
         })
     }
 
@@ -69,8 +70,14 @@ impl Node {
 impl Nodes {
     /// Asks these members.
     pub(super) fn read(survey: &mut Survey, ids: &BTreeSet<NodeId>) -> Self {
-        let members = survey.members.iter_mut().filter(|member| ids.contains(&member.id));
-        Self(members.filter_map(Node::read).map(|node| (node.id, node)).collect())
+        // A member that does not answer has no reading afterwards.
+        survey.members.iter_mut().filter(|it| ids.contains(&it.id)).for_each(|it| drop(it.read_state()));
+        Self::of(survey.members.iter().filter(|it| ids.contains(&it.id)))
+    }
+
+    /// Takes the last readings of these members.
+    pub(super) fn of<'a>(members: impl IntoIterator<Item = &'a Member>) -> Self {
+        Self(members.into_iter().filter_map(Node::of).map(|node| (node.id, node)).collect())
     }
 
     /// Asks these nodes and their replicas.

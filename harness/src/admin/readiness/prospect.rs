@@ -4,11 +4,12 @@
 use slotproof_model::NodeId;
 use slotproof_model::recipe::membership::{Manner, Step};
 
-use super::answer::{Lack, Readiness, Weight, refuse_because};
+use super::answer::refuse_because;
 use super::context::Check;
 use super::nodes::{Node, Nodes};
 use crate::admin::Result;
 use crate::admin::client::Peer;
+use crate::admin::findings::{Findings, Kind, Weight};
 use crate::admin::manager::{Console, Survey};
 use crate::admin::observe::login_obstacle;
 
@@ -16,7 +17,7 @@ use crate::admin::observe::login_obstacle;
 ///
 /// # Errors
 /// When a node stops answering.
-pub(crate) fn after_steps(survey: &mut Survey, steps: &[Step]) -> Result<Readiness> {
+pub(crate) fn after_steps(survey: &mut Survey, steps: &[Step]) -> Result<Findings> {
     let steps = Vec::from_iter(steps.iter().filter(|step| step.may_destroy()));
     let shards = survey.shards_of(&Vec::from_iter(steps.iter().flat_map(|step| step.nodes())));
     let nodes = Nodes::read(survey, &shards.into_keys().collect());
@@ -33,18 +34,18 @@ pub(crate) fn after_steps(survey: &mut Survey, steps: &[Step]) -> Result<Readine
         }
     }
     // These commands need no permission for the checks, so a missing answer stops none of them.
-    for reason in check.answer.reasons.iter_mut().filter(|it| it.lacks_answer()) {
+    for reason in check.answer.all.iter_mut().filter(|it| it.lacks_answer()) {
         reason.text = format!("It is not known {}", reason.text);
         reason.weight = Weight::Assumed;
     }
     Ok(check.answer)
 }
 
-impl Readiness {
+impl Findings {
     /// Fails if there is an obstacle. Otherwise it returns the warnings.
     pub(crate) fn into_warnings(self) -> Result<Vec<String>> {
         let (obstacles, others): (Vec<_>, Vec<_>) =
-            self.reasons.into_iter().partition(|it| it.stops_change());
+            self.all.into_iter().filter(|it| it.weight != Weight::LeftOut).partition(|it| it.stops_change());
         let [obstacles, mut others] =
             [obstacles, others].map(|all| Vec::from_iter(all.into_iter().map(|it| it.text)));
         refuse_because("this change is refused, because of the state that it would make:", &obstacles)?;
@@ -55,7 +56,7 @@ impl Readiness {
 
     /// Like [`Self::into_warnings`], and prints them. Returns a sentence for each check that could not be made.
     pub(crate) fn enforce(self, console: &mut dyn Console) -> Result<Vec<String>> {
-        let unanswered = self.reasons.iter().filter(|it| it.lacks_answer());
+        let unanswered = self.all.iter().filter(|it| it.lacks_answer());
         let unchecked = unanswered.map(|it| format!("{}.", it.text)).collect();
         self.into_warnings()?.iter().for_each(|text| console.warn(format_args!("{text}.")));
         Ok(unchecked)
@@ -67,9 +68,9 @@ impl Check<'_> {
         if let Some(why) = self.login_obstacle(replica, master)? {
             // A node that only needs another master must not keep its old one from leaving.
             let weight = if replica.is_master() { Weight::Obstacle } else { Weight::Warning };
-            self.answer.add(
+            self.answer.weigh(
                 weight,
-                Lack::Route,
+                Kind::Route,
                 replica.id,
                 format!("{why}, so the replica would get no data"),
             );
@@ -96,7 +97,7 @@ impl Check<'_> {
         };
         if let Some(risk) = risk {
             self.answer.warn(
-                Lack::Data,
+                Kind::Data,
                 master.id,
                 format!("After this change {} has {risk}", master.address),
             );
@@ -124,13 +125,13 @@ impl Check<'_> {
         let mut followers = 0;
         for node in self.nodes.shard(master.id).filter(|it| it.id != replica.id) {
             match self.login_obstacle(node, replica)? {
-                Some(why) => self.answer.warn(Lack::Route, node.id, format!("{why}, so it will get no data")),
+                Some(why) => self.answer.warn(Kind::Route, node.id, format!("{why}, so it will get no data")),
                 None => followers += 1,
             }
         }
         if master.reading.has_aof() == Some(true) && replica.reading.has_aof() == Some(false) {
             let text = format!("{} has appendonly yes, and {} has not", master.address, replica.address);
-            self.answer.warn(Lack::Data, replica.id, text);
+            self.answer.warn(Kind::Data, replica.id, text);
         }
         self.has_enough_replicas(replica, Some(followers))
     }
@@ -142,9 +143,9 @@ impl Check<'_> {
 
     /// Turns the obstacles that a check finds into warnings.
     fn only_warn(&mut self, check: impl FnOnce(&mut Self) -> Result<()>) -> Result<()> {
-        let known = self.answer.reasons.len();
+        let known = self.answer.all.len();
         check(self)?;
-        let new = self.answer.reasons[known..].iter_mut();
+        let new = self.answer.all[known..].iter_mut();
         new.filter(|it| it.weight == Weight::Obstacle).for_each(|it| it.weight = Weight::Warning);
         Ok(())
     }

@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-use super::answer::Lack;
 use super::context::{Check, Transfer};
 use crate::admin::Result;
+use crate::admin::findings::Kind;
 use crate::admin::observe::route::Reached;
 
 /// The bounds of the timeout of one attempt. Between them it is a tenth of the node timeout.
@@ -24,7 +24,7 @@ impl Check<'_> {
         let route = match self.survey.peer(&target.id)?.route(with_tls) {
             Ok(route) => route,
             Err(e) => {
-                self.answer.refuse(Lack::Route, target.id, format!("{from} cannot reach {to}: {e}"));
+                self.answer.refuse(Kind::Route, target.id, format!("{from} cannot reach {to}: {e}"));
                 return Ok(());
             }
         };
@@ -51,7 +51,7 @@ impl Check<'_> {
         match reached {
             Reached::Yes => {}
             Reached::NoAnswer(error) => self.answer.refuse(
-                Lack::Route,
+                Kind::Route,
                 target.id,
                 format!(
                     "{from} gets no answer from {host}:{port} within {} ms ({error}). A MIGRATE would \
@@ -63,14 +63,14 @@ impl Check<'_> {
             ),
             Reached::Refused(answer) => {
                 self.answer.refuse(
-                    Lack::Route,
+                    Kind::Route,
                     target.id,
                     format!("{to} does not answer a test of MIGRATE from {from} as it should: {answer}"),
                 );
             }
             Reached::NotTried(answer) => {
                 self.answer.doubt(
-                    Lack::Route,
+                    Kind::Route,
                     target.id,
                     format!("whether {from} reaches {to}, because it answers MIGRATE with: {answer}"),
                 );

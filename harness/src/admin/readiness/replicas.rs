@@ -4,10 +4,10 @@ use std::time::{Duration, Instant};
 
 use slotproof_model::{Flags, NodeId};
 
-use super::answer::Lack;
 use super::context::Check;
 use super::nodes::Node;
-use crate::admin::manager::replicas::refused_login;
+use crate::admin::findings::Kind;
+use crate::admin::findings::replicas::lacks_write;
 use crate::admin::manager::shell::quote;
 use crate::admin::manager::{Member, jobs};
 use crate::admin::observe::{Link, Reading};
@@ -30,7 +30,7 @@ impl Check<'_> {
                 .get(&master)
                 .is_none_or(|node| !node.is_master() || node.reading.is_master() == Some(false))
             {
-                self.answer.refuse(Lack::NoMaster, master, format!("{of} does not answer as a master"));
+                self.answer.refuse(Kind::NoMaster, master, format!("{of} does not answer as a master"));
                 continue;
             }
             for id in jobs::supposed_shard(survey, masters, master) {
@@ -38,40 +38,40 @@ impl Check<'_> {
                     if own.contains(&id) || survey.member(&id).is_none() {
                         let text = jobs::silent_replica(survey, id, master);
                         if !self.can_do_without(id, master, master == masters[1]) {
-                            self.answer.refuse(Lack::Silent, id, text);
+                            self.answer.refuse(Kind::Silent, id, text);
                             continue;
                         }
                         let name = jobs::called(survey, &id);
                         self.answer.warn(
-                            Lack::Silent,
+                            Kind::Silent,
                             id,
                             format!("The replica {name} of {of} has failed, and takes no part in the move"),
                         );
                         if may_hand_over {
-                            self.answer.refuse(Lack::Dead, id, text);
+                            self.answer.refuse(Kind::Dead, id, text);
                         }
                     } else if may_hand_over {
                         let text = format!("{} says that it does not follow {of}", survey.called(&id));
-                        self.answer.refuse(Lack::Disputed, id, text);
+                        self.answer.refuse(Kind::Disputed, id, text);
                     }
                     continue;
                 };
                 let name = if id == master { of.clone() } else { format!("{} of {of}", node.name()) };
-                let mut refuse = |lack, why: &str| self.answer.refuse(lack, id, format!("{name} {why}"));
+                let mut refuse = |kind, why: &str| self.answer.refuse(kind, id, format!("{name} {why}"));
                 if viewers.iter().any(|m| m.seen(&id).is_some_and(|seen| seen.flags.any(Flags::FAIL))) {
-                    refuse(Lack::Unlinked, "is marked as failed");
+                    refuse(Kind::ReplicaWithoutLink, "is marked as failed");
                 }
                 if !may_hand_over {
                     continue;
                 }
                 if let Some(viewer) = viewers.iter().find(|viewer| jobs::leader(viewer, id) != master) {
-                    refuse(Lack::Disputed, &format!("is not known in this role to {}", viewer.address()));
+                    refuse(Kind::Disputed, &format!("is not known in this role to {}", viewer.address()));
                 }
                 if let Some(status) = failed_save(node).filter(|_| master == masters[1]) {
-                    refuse(Lack::Unsaved, &format!("cannot write its data files ({status}:err)"));
+                    refuse(Kind::Unsaved, &format!("cannot write its data files ({status}:err)"));
                 }
                 if node.reading.has_open_handover() == Some(true) {
-                    refuse(Lack::Unfinished, "has not finished an earlier hand-over");
+                    refuse(Kind::Unfinished, "has not finished an earlier hand-over");
                 }
             }
         }
@@ -90,15 +90,14 @@ impl Check<'_> {
 
     /// Checks that a replica has met no write that it could not apply, and returns whether that is so.
     pub(super) fn applies_writes(&mut self, replica: &Node) -> bool {
-        let Some(write) = replica.reading.unapplied_write() else { return true };
-        let master = replica.master.map_or("?".into(), |id| self.survey.called(&id));
-        let text = format!(
-            "{}. Remove it with slotproof cluster del-node {} {}, and add a replica that runs the program of its master",
-            broken_replica(&replica.address, &master, &write),
+        let found = self.survey.member(&replica.id).and_then(|it| lacks_write(self.survey, it));
+        let Some(mut finding) = found else { return true };
+        finding.text += &format!(
+            ". Remove it with slotproof cluster del-node {} {}, and add a replica that runs the program of its master",
             quote(&self.survey.entry),
             replica.id
         );
-        self.answer.refuse(Lack::Unapplied, replica.id, text);
+        self.answer.add_new(finding);
         false
     }
 
@@ -111,7 +110,7 @@ impl Check<'_> {
             Some(Link::Up) => {}
             Some(Link::Copying) => {
                 self.answer.refuse(
-                    Lack::Copying,
+                    Kind::Copying,
                     id,
                     format!("{name} is still copying the data of its master"),
                 );
@@ -120,18 +119,18 @@ impl Check<'_> {
                 let since = replica.reading.unlinked_seconds().filter(|seconds| *seconds < u64::MAX);
                 let since = since.map_or(String::new(), |seconds| format!(", lost {seconds} s ago"));
                 let cause =
-                    refused_login(self.survey, id, master.id).map_or(String::new(), |why| format!(": {why}"));
+                    self.survey.refused_login(id, master.id).map_or(String::new(), |why| format!(": {why}"));
                 let text =
                     format!("{name} is not in sync with its master (master_link_status:down{since}){cause}");
-                self.answer.refuse(Lack::Unlinked, id, text);
+                self.answer.refuse(Kind::ReplicaWithoutLink, id, text);
             }
             None if replica.reading.is_master() == Some(true) => {
-                self.answer.refuse(Lack::NoMaster, id, format!("{name} has just become a master"));
+                self.answer.refuse(Kind::NoMaster, id, format!("{name} has just become a master"));
             }
             None => {
                 let question =
                     format!("whether {name} is in sync, because it does not show master_link_status");
-                self.answer.doubt(Lack::Unlinked, id, question);
+                self.answer.doubt(Kind::ReplicaWithoutLink, id, question);
             }
         }
     }
@@ -142,7 +141,7 @@ impl Check<'_> {
         let (Some(wanted), Some(_)) = (master.reading.offset(), replica.reading.number("slave_repl_offset"))
         else {
             let question = format!("whether {name} keeps up, because INFO shows no offsets");
-            return self.answer.doubt(Lack::Lagging, replica.id, question);
+            return self.answer.doubt(Kind::ReplicaLags, replica.id, question);
         };
         let (mut reached, mut pause) = (replica.reading.applied_of(&master.reading), FIRST_PAUSE);
         let until = *self.lag_deadline.get_or_insert_with(|| Instant::now() + LAG_LIMIT);
@@ -160,11 +159,11 @@ impl Check<'_> {
             Some(missing) => {
                 let text =
                     format!("{name} lags: after {LAG_LIMIT:?} it still lacks {missing} bytes of the stream");
-                self.answer.refuse(Lack::Lagging, replica.id, text);
+                self.answer.refuse(Kind::ReplicaLags, replica.id, text);
             }
             None => {
                 let text = format!("{name} is not in sync with its master: it does not read that stream");
-                self.answer.refuse(Lack::Unlinked, replica.id, text);
+                self.answer.refuse(Kind::ReplicaWithoutLink, replica.id, text);
             }
         }
     }
@@ -178,12 +177,4 @@ fn failed_save(node: &Node) -> Option<&'static str> {
         _ => return None,
     };
     node.reading.says(status, "err").then_some(status)
-}
-
-/// Says that a replica could not apply a write, and what follows from it.
-pub(crate) fn broken_replica(replica: &str, master: &str, write: &str) -> String {
-    format!(
-        "The replica {replica} could not apply a write of its master {master} ({write}). It confirms nothing and \
-         cannot be promoted, so it does not keep the keys of that master"
-    )
 }

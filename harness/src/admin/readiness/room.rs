@@ -5,12 +5,12 @@
 
 use slotproof_model::NodeId;
 
-use super::answer::{Lack, Reason, Weight};
 use super::context::{Check, Transfer, bytes};
 use super::keys::{AGAIN, ALL, BRIEF, Budget, Effort, Keys};
 use super::nodes::Node;
 use crate::admin::Result;
 use crate::admin::client::{Peer, short};
+use crate::admin::findings::{Finding, Kind};
 use crate::admin::manager::{Move, Survey, counted};
 use crate::admin::observe::{Memory, Reading};
 
@@ -56,7 +56,7 @@ impl Check<'_> {
                         "whether {to} evicts keys during a job, because its {name} differs from that of {from} \
                          (set the same value, or use --migration key-by-key)"
                     );
-                    self.answer.doubt(Lack::Growth, target.id, question);
+                    self.answer.doubt(Kind::Growth, target.id, question);
                     break;
                 }
             }
@@ -105,7 +105,7 @@ impl Check<'_> {
         else {
             let question =
                 format!("whether the keys fit into maxmemory of {name}, because INFO memory is missing");
-            return self.answer.doubt(Lack::Room, node.id, question);
+            return self.answer.doubt(Kind::Room, node.id, question);
         };
         let policy = node.reading.field("maxmemory_policy").unwrap_or("an unknown policy");
         let (what, effect, advice) = if has_maxmemory {
@@ -121,8 +121,8 @@ impl Check<'_> {
         } else {
             ("the memory of its machine", "run out of memory".to_string(), "Add memory there")
         };
-        let lack = if node.reading.evicts() == Some(true) { Lack::Eviction } else { Lack::Room };
-        let accept = if lack == Lack::Eviction && self.owner_stays {
+        let kind = if node.reading.evicts() == Some(true) { Kind::Eviction } else { Kind::Room };
+        let accept = if kind == Kind::Eviction && self.owner_stays {
             "accept that with --accept-evictions, "
         } else {
             ""
@@ -130,13 +130,13 @@ impl Check<'_> {
         if needed == 0 && used > limit {
             let (used, limit) = (bytes(used), bytes(limit));
             let text = format!("{name} uses {used} of {limit} ({what}). It would {effect}. {advice}");
-            self.answer.refuse(lack, node.id, text);
+            self.answer.refuse(kind, node.id, text);
         } else if used.saturating_add(needed) > limit {
             let (amount, verb, measure) = match is_measured {
                 true => ("about", "would", ""),
                 false => ("up to", "could", "allow MEMORY USAGE at the sources, "),
             };
-            self.answer.refuse(lack, node.id, format!(
+            self.answer.refuse(kind, node.id, format!(
                 "the keys need {amount} {}, and {name} has {} free of {} ({what}). It {verb} {effect}. {advice}, {accept}{measure}or \
                  move fewer slots",
                 bytes(needed),
@@ -280,7 +280,7 @@ impl Filling {
 
     /// Measures the nodes after a batch of keys. Returns an obstacle if further keys may not fit. A node that
     /// does not answer is left to the recipe of the move, and to the next check.
-    pub(crate) fn measure(&mut self, survey: &mut Survey) -> Option<Reason> {
+    pub(crate) fn measure(&mut self, survey: &mut Survey) -> Option<Finding> {
         let mut full = None;
         let mut levels = std::mem::take(&mut self.levels);
         levels.retain_mut(|level| {
@@ -298,7 +298,7 @@ impl Filling {
                 let (name, used, limit) = (survey.called(&level.node), bytes(used), bytes(limit));
                 let evicted = if has_evicted { ", has evicted keys" } else { "" };
                 let text = format!("{name} uses {used} of {limit} (maxmemory){evicted}, and further keys may not fit. Raise maxmemory there");
-                full = Some(Reason { weight: Weight::Obstacle, lack: Lack::Room, node: level.node, text });
+                full = Some(Finding::new(Kind::Room, &[level.node], text));
             }
             true
         });

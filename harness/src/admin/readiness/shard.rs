@@ -1,19 +1,50 @@
 //! Checks a shard at rest: its master accepts writes, and each replica could serve in its place.
 
-use super::answer::{Readiness, Weight};
+use std::collections::{BTreeMap, BTreeSet};
+
+use slotproof_model::NodeId;
+
 use super::context::Check;
 use super::nodes::Nodes;
 use super::room::has_free;
-use crate::admin::Result;
-use crate::admin::manager::Survey;
+use crate::admin::findings::{Finding, Findings, Kind, Weight};
+use crate::admin::manager::parallel::side_by_side;
+use crate::admin::manager::{AGREEMENT, Member, Survey};
+use crate::admin::{Result, failed};
+
+/// Checks all shards at the same time, by the last readings of their nodes.
+pub(crate) fn of_shards(survey: &Survey, found: &mut Findings) {
+    let mut shards: BTreeMap<NodeId, Vec<&Member>> = BTreeMap::new();
+    survey.members.iter().for_each(|it| shards.entry(it.master.unwrap_or(it.id)).or_default().push(it));
+    let alone = |shard: &Vec<&Member>| {
+        Survey::of_members(&survey.entry, &survey.access, shard.iter().copied().cloned().collect())
+    };
+    let limit = survey.access.patience.saturating_mul(6).saturating_add(AGREEMENT);
+    let answers = side_by_side(shards.values().map(alone).collect(), limit, |mut shard| of_shard(&mut shard));
+    for (shard, answer) in shards.values().zip(answers) {
+        match answer.unwrap_or_else(|| Err(failed("no reply in time"))) {
+            Ok(answer) => found.all.extend(answer.all.into_iter().map(|it| with_master(survey, it))),
+            Err(e) => {
+                let text =
+                    format!("it is not known whether the shard of {} is ready: {e}", shard[0].address());
+                found.add(Kind::RefusedRequest, &Vec::from_iter(shard.iter().map(|it| it.id)), text);
+            }
+        }
+    }
+}
+
+/// Adds the other end to a finding about the link of a replica.
+fn with_master(survey: &Survey, mut finding: Finding) -> Finding {
+    if matches!(finding.kind, Kind::ReplicaWithoutLink | Kind::Copying | Kind::ReplicaLags) {
+        finding.ids.extend(survey.member(&finding.ids[0]).and_then(|replica| replica.master));
+    }
+    finding
+}
 
 /// Checks the members of a survey that has only the nodes of one shard.
-///
-/// # Errors
-/// When one of them does not answer.
-pub(crate) fn of_shard(survey: &mut Survey) -> Result<Readiness> {
-    let ids = survey.members.iter().map(|member| member.id).collect();
-    let nodes = Nodes::read(survey, &ids);
+fn of_shard(survey: &mut Survey) -> Result<Findings> {
+    let ids = BTreeSet::from_iter(survey.members.iter().map(|member| member.id));
+    let nodes = Nodes::of(&survey.members);
     let mut check = Check::new(survey, &nodes);
     for id in &ids {
         let node = nodes.needed(check.survey, id)?;

@@ -7,16 +7,15 @@ use std::time::{Duration, Instant};
 use slotproof_model::NodeId;
 use slotproof_model::rules::Product;
 
-use super::answer::{Lack, Readiness, Weight};
 use super::context::{Check, Transfer};
 use super::formats::CORE_TYPES;
 use super::keys::{Budget, Keys, THOROUGH};
 use super::nodes::{Node, Nodes};
+use super::replacement::{Replacement, Stage};
 use crate::admin::Result;
 use crate::admin::client::{Peer, short};
+use crate::admin::findings::{Findings, Kind, Weight};
 use crate::admin::manager::Survey;
-use crate::admin::manager::replacement::{Replacement, Stage};
-use crate::admin::manager::replicas::refused_login;
 use crate::admin::observe::Link;
 
 /// After this time the search for keys of unknown types ends.
@@ -26,10 +25,10 @@ const SEARCH_LIMIT: Duration = Duration::from_secs(10);
 ///
 /// # Errors
 /// When a node does not answer.
-pub(crate) fn of_replacement(replacement: &mut Replacement) -> Result<Readiness> {
+pub(crate) fn of_replacement(replacement: &mut Replacement) -> Result<Findings> {
     let Replacement { ref mut survey, old, new, source, stage } = *replacement;
     if stage == Stage::Remove {
-        return Ok(Readiness::default());
+        return Ok(Findings::default());
     }
     let nodes = Nodes::of_shards(survey, [old, new].into_iter().chain(source));
     let (old, new) = (nodes.needed(survey, &old)?, nodes.needed(survey, &new)?);
@@ -40,19 +39,19 @@ pub(crate) fn of_replacement(replacement: &mut Replacement) -> Result<Readiness>
         check.holds_data(source, new)?;
         check.has_databases(source, new)?;
         check.has_modules(old, new)?;
-        if let Some(why) = refused_login(check.survey, new.id, source.id) {
-            check.answer.refuse(Lack::Route, new.id, why);
+        if let Some(why) = check.survey.refused_login(new.id, source.id) {
+            check.answer.refuse(Kind::Route, new.id, why);
         }
         if old.reading.has_aof() == Some(true) && new.reading.has_aof() != Some(true) {
             let text = format!("{} has appendonly yes, and {} has not", old.address, new.address);
-            check.answer.warn(Lack::Data, new.id, text);
+            check.answer.warn(Kind::Data, new.id, text);
         }
         if source.id == old.id {
             check.replicas_read_dumps(old, new)?;
             if matches!(old.reading.version(), Some((Product::Redis, [(8..), ..]))) {
                 let text =
                     format!("If {} runs Redis 8.6 or 8.8, it can hang after a failover (H84)", old.address);
-                check.answer.warn(Lack::KnownBug, old.id, text);
+                check.answer.warn(Kind::KnownBug, old.id, text);
             }
         }
     }
@@ -64,7 +63,7 @@ pub(crate) fn of_replacement(replacement: &mut Replacement) -> Result<Readiness>
 ///
 /// # Errors
 /// When a node does not answer.
-pub(crate) fn of_successor(survey: &mut Survey, [old, new, source]: [NodeId; 3]) -> Result<Readiness> {
+pub(crate) fn of_successor(survey: &mut Survey, [old, new, source]: [NodeId; 3]) -> Result<Findings> {
     let nodes = Nodes::of_shards(survey, [old, new, source]);
     let (old, new, source) =
         (nodes.needed(survey, &old)?, nodes.needed(survey, &new)?, nodes.needed(survey, &source)?);
@@ -115,7 +114,7 @@ impl Check<'_> {
         let count: u32 = count.and_then(|count| count.parse().ok()).unwrap_or(1);
         if count <= *last {
             self.answer.refuse(
-                Lack::Data,
+                Kind::Data,
                 new.id,
                 format!(
                     "{} has keys in database {last}, which {} does not have (cluster-databases {count})",
@@ -135,7 +134,7 @@ impl Check<'_> {
         let (Some(needed), Some(loaded)) = (self.modules(old)?, loaded) else {
             let question = format!("whether {} has the modules of {}", new.address, old.address);
             self.answer.warn(
-                Lack::Commands,
+                Kind::Commands,
                 new.id,
                 format!("It is not known {question}, because MODULE LIST is refused"),
             );
@@ -146,7 +145,7 @@ impl Check<'_> {
             needed.difference(&loaded).map(String::as_str).filter(|name| *name != "lua").collect();
         if !missing.is_empty() {
             self.answer.warn(
-                Lack::Commands,
+                Kind::Commands,
                 new.id,
                 format!(
                     "{} lacks these modules of {}, so clients cannot use their commands there: {}",
@@ -168,11 +167,11 @@ impl Check<'_> {
             let (reader, writer) = (&replica.address, &new.address);
             match accepts {
                 Some(true) => {}
-                Some(false) => self.answer.refuse(Lack::Data, new.id, format!(
+                Some(false) => self.answer.refuse(Kind::Data, new.id, format!(
                     "the replica {reader} ({}) cannot read the dumps of {writer} ({}). Replace that replica first",
                     replica.program(), new.program()
                 )),
-                None => self.answer.doubt(Lack::Data, new.id, format!("whether {reader} reads the dumps of {writer}")),
+                None => self.answer.doubt(Kind::Data, new.id, format!("whether {reader} reads the dumps of {writer}")),
             }
         }
         Ok(())

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use super::answer::Lack;
 use super::context::{Check, bytes};
 use super::nodes::Node;
 use crate::admin::Result;
 use crate::admin::client::info::{directive, refusal};
 use crate::admin::client::{Access, Peer};
+use crate::admin::findings::Kind;
 use crate::admin::manager::counted;
 use crate::admin::observe::Memory;
 use crate::admin::resp::Value;
@@ -37,19 +37,19 @@ impl Check<'_> {
         match node.reading.is_cluster_up() {
             Some(true) => {}
             Some(false) => {
-                self.answer.refuse(Lack::Down, id, format!("{name} says that the cluster is down"))
+                self.answer.refuse(Kind::ClusterDown, id, format!("{name} says that the cluster is down"))
             }
             None => self.answer.doubt(
-                Lack::Fields,
+                Kind::Fields,
                 id,
                 format!("whether {name} serves: it shows no cluster_state"),
             ),
         }
         if node.is_master() && node.reading.is_loading() == Some(true) {
-            self.answer.refuse(Lack::Paused, id, format!("{name} is loading its data (LOADING)"));
+            self.answer.refuse(Kind::Paused, id, format!("{name} is loading its data (LOADING)"));
         }
         if node.reading.is_paused() == Some(true) {
-            self.answer.refuse(Lack::Paused, id, format!("{name} has paused its writes (paused_actions)"));
+            self.answer.refuse(Kind::Paused, id, format!("{name} has paused its writes (paused_actions)"));
         }
     }
 
@@ -58,21 +58,21 @@ impl Check<'_> {
         let (id, name) = (node.id, node.name());
         if let Some(field) = FIELDS.iter().find(|field| node.reading.field(field).is_none()) {
             self.answer.doubt(
-                Lack::Fields,
+                Kind::Fields,
                 id,
                 format!("whether {name} accepts writes: INFO shows no {field}"),
             );
         }
         if node.reading.says("aof_last_write_status", "err") && node.reading.has_aof() != Some(false) {
             let text = format!("{name} refuses writes (MISCONF): it cannot write its append-only file");
-            self.answer.refuse(Lack::Writes, id, text);
+            self.answer.refuse(Kind::RefusedWrites, id, text);
         } else if node.reading.says("rdb_last_bgsave_status", "err") {
             // Several directives decide what follows. A node that refuses writes for it refuses PING too.
             match self.survey.peer(&id)?.call(&["PING"])? {
                 Value::Status(_) => {}
                 Value::Error(e) if e.starts_with("MISCONF") => {
                     let text = format!("{name} refuses writes (MISCONF): its last snapshot has failed");
-                    self.answer.refuse(Lack::Writes, id, text);
+                    self.answer.refuse(Kind::RefusedWrites, id, text);
                 }
                 _ if directive(self.survey.peer(&id)?, "stop-writes-on-bgsave-error")?.as_deref()
                     == Ok("no") => {}
@@ -81,7 +81,7 @@ impl Check<'_> {
                     let why = refusal(&other);
                     let question =
                         format!("whether {name} accepts writes after its failed snapshot (PING: {why})");
-                    self.answer.doubt(Lack::Writes, id, question);
+                    self.answer.doubt(Kind::RefusedWrites, id, question);
                 }
             }
         }
@@ -96,7 +96,7 @@ impl Check<'_> {
             let text = format!(
                 "{name} refuses writes (OOM): it uses {used} of {limit} (maxmemory), and can evict no key"
             );
-            self.answer.refuse(Lack::Writes, node.id, text);
+            self.answer.refuse(Kind::RefusedWrites, node.id, text);
         }
     }
 
@@ -125,12 +125,12 @@ impl Check<'_> {
                 let text = format!(
                     "{address} {verb} writes (NOREPLICAS): {MIN_REPLICAS} asks for more than its {good}"
                 );
-                self.answer.refuse(Lack::Writes, node.id, text);
+                self.answer.refuse(Kind::RefusedWrites, node.id, text);
             }
             None => {
                 let question =
                     format!("whether {address} {verb} writes, because it does not show {MIN_REPLICAS}");
-                self.answer.doubt(Lack::Writes, node.id, question);
+                self.answer.doubt(Kind::RefusedWrites, node.id, question);
             }
         }
         Ok(())
@@ -146,7 +146,7 @@ impl Check<'_> {
             Tried::Executed | Tried::Refused(_) => {}
             Tried::Held => {
                 let text = format!("{} has paused its writes: it holds one for {HELD:?}", node.address);
-                self.answer.refuse(Lack::Paused, node.id, text);
+                self.answer.refuse(Kind::Paused, node.id, text);
             }
             Tried::Unknown => self.answer.leave_out("CLIENT PAUSE at a target that refuses FUNCTION RESTORE"),
         }

@@ -5,7 +5,6 @@
 
 mod cancel;
 mod judge;
-mod obstacle;
 mod record;
 mod shards;
 
@@ -14,14 +13,13 @@ use std::collections::BTreeSet;
 use slotproof_model::NodeId;
 
 pub(crate) use cancel::{Cancel, cancel, remove_left_over};
-pub(crate) use judge::{Job, MAX_ATTEMPTS, Status, called, judge, shown, with_addresses};
-pub(crate) use obstacle::obstacle;
+pub(crate) use judge::{Job, MAX_ATTEMPTS, Status, called, shown, with_addresses};
 pub(crate) use record::{Phase, Record};
 pub(crate) use shards::{all_shards, leader, readings, shard, silent_replica, supposed_shard};
 
 use super::event::{Event, EventKind};
 use super::shell::quote;
-use super::{AGREEMENT, Console, Survey, within};
+use super::{AGREEMENT, Console, Member, Survey, within};
 use crate::admin::observe::Reading;
 use crate::admin::{Error, Result, failed};
 
@@ -56,19 +54,29 @@ impl Jobs {
     /// # Errors
     /// When a master does not answer.
     pub(crate) fn read_once(survey: &mut Survey) -> Result<Self> {
-        let (mut records, mut read, mut unknown) = (Vec::new(), BTreeSet::new(), Vec::new());
+        let mut silent = Vec::new();
         for member in &mut survey.members {
-            match member.peer.jobs(member.id) {
-                Ok(Ok(own)) => {
-                    records.extend(own);
-                    read.insert(member.id);
-                }
-                Ok(Err(why)) => unknown.push(format!("{}: {why}", member.address())),
-                Err(e) if member.is_master() => return Err(e),
-                Err(e) => unknown.push(e.to_string()),
+            member.facts.jobs = None;
+            match Reading::take_sections(&mut member.peer, &[]).and_then(|it| member.read_jobs(&it)) {
+                Err(e) if !member.is_master() => silent.push(e.to_string()),
+                read => read?,
             }
         }
-        Ok(Self { all: judge(survey, records.iter(), &read), unknown })
+        let mut jobs = Self::of(survey);
+        jobs.unknown.append(&mut silent);
+        Ok(jobs)
+    }
+
+    /// Judges the jobs that the members have listed.
+    pub(crate) fn of(survey: &Survey) -> Self {
+        let listed =
+            survey.members.iter().filter_map(|it| Some((it.id, it.facts.jobs.as_ref()?.as_ref().ok()?)));
+        let read = BTreeSet::from_iter(listed.clone().map(|(id, _)| id));
+        let unlisted = |it: &Member| Some(format!("{}: {}", it.address(), it.unlisted_jobs()?));
+        Self {
+            all: judge::judge(survey, listed.flat_map(|(_, records)| records), &read),
+            unknown: survey.members.iter().filter_map(unlisted).collect(),
+        }
     }
 
     /// Returns the jobs on which a source or a target still works.
@@ -130,11 +138,13 @@ pub(crate) fn none_under_way(survey: &mut Survey) -> Result<()> {
 
 /// Like [`none_under_way`], and also returns an error if a master does not list its jobs.
 pub(crate) fn certainly_none(survey: &mut Survey) -> Result<()> {
-    for master in survey.members.iter_mut().filter(|member| member.is_master()) {
-        let unknown = |why| failed(format!("it is not known whether a node has jobs: {why}"));
-        master.peer.jobs(master.id)?.map_err(|why| unknown(format!("{}: {why}", master.address())))?;
+    let jobs = Jobs::read_once(survey)?;
+    match survey.masters().find_map(|it| Some((it.address(), it.unlisted_jobs()?))) {
+        Some((master, why)) => {
+            Err(failed(format!("it is not known whether a node has jobs: {master}: {why}")))
+        }
+        None => jobs.refuse(survey, |_| true),
     }
-    none_under_way(survey)
 }
 
 /// Like [`none_under_way`], for the jobs of one master. Fails with a [`Error::Doubt`] if that master does not
@@ -142,8 +152,8 @@ pub(crate) fn certainly_none(survey: &mut Survey) -> Result<()> {
 pub(crate) fn none_at(console: &mut dyn Console, survey: &mut Survey, master: NodeId) -> Result<()> {
     let jobs = Jobs::read_once(survey)?;
     jobs.unknown_sentences().for_each(|text| console.warn(format_args!("{text}")));
-    if let Some(it) = survey.members.iter_mut().find(|it| it.id == master && it.is_master())
-        && let Err(why) = it.peer.jobs(master)?
+    if let Some(it) = survey.masters().find(|it| it.id == master)
+        && let Some(why) = it.unlisted_jobs()
     {
         let address = it.address();
         return Err(Error::Doubt(format!(

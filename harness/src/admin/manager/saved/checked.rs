@@ -9,6 +9,7 @@ use slotproof_model::{Address, Flags, NodeId, SLOTS, Slot, SlotSet};
 use super::MAX_NODES;
 use super::words::{Gap, Word};
 use crate::admin::client::{Access, Origin, Peer, short};
+use crate::admin::manager::facts::Facts;
 use crate::admin::manager::ranges;
 use crate::admin::manager::survey::{Member, Seen, Survey, set_of};
 use crate::admin::resp::split_address;
@@ -192,6 +193,7 @@ impl Checked {
         }
         let member = |node: &Seen| {
             let mut member = Member {
+                facts: Facts::default(),
                 id: node.id,
                 flags: node.flags,
                 master: node.master,

@@ -16,6 +16,7 @@ use slotproof_model::{Flags, NodeId, Saved};
 use self::checked::Checked;
 pub(crate) use self::checked::unnamed_node;
 use super::counted;
+use super::facts::Facts;
 use super::survey::{Member, Pool, Seen, Survey, set_of};
 use crate::admin::client::limits::MAX_TEXT;
 use crate::admin::client::{Access, Origin, Peer};
@@ -156,6 +157,7 @@ impl SavedViews {
                 importing: replicas().flat_map(|it| it.importing.clone()).collect(),
                 view: by.view.clone(),
                 peer: self.peer(&seen.id, Origin::Described),
+                facts: Facts::default(),
             }
         }));
         if let Some(checked) = &self.checked {

@@ -17,11 +17,11 @@ use slotproof_model::recipe::sighting::last_copy;
 use super::gate::Gate;
 use super::{Run, add_node, change, del_node, destroy, failover, views};
 use crate::admin::client::{Access, Peer};
-use crate::admin::manager::replacement::{Replacement, Stage};
 use crate::admin::manager::shell::quote;
 use crate::admin::manager::{self, AGREEMENT, Console, JOINING, Survey, Way, copies, counted, within};
 use crate::admin::planner::{self, MoveOptions};
 use crate::admin::readiness::Needs;
+use crate::admin::readiness::replacement::{Replacement, Stage};
 use crate::admin::{Error, Result, failed};
 use compare::{Compared, Pair};
 

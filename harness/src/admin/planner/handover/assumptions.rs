@@ -8,12 +8,12 @@ use slotproof_model::migration::MAX_VOTERS;
 
 use super::job::{Job, named};
 use crate::admin::client::short;
-use crate::admin::manager::Survey;
+use crate::admin::findings::{Findings, Kind};
+use crate::admin::manager::{Member, Survey};
 use crate::admin::planner::notes::Notes;
-use crate::admin::planner::snapshot::{Facts, Node};
+use crate::admin::planner::snapshot::Node;
 use crate::admin::planner::theorem::{Assumption, Theorem};
 use crate::admin::planner::tried::Tried;
-use crate::admin::readiness::{Lack, Readiness};
 
 /// The `handover_version` of INFO that the theorem is about.
 const VERSION: &str = "2";
@@ -49,22 +49,16 @@ pub(super) fn unread() -> Theorem {
 
 /// Adds the theorem to `notes`. Before any plan of moves, the tool has refused a cluster with a master that
 /// does not answer, an open slot, a job, or different views of the owners.
-pub(super) fn check(
-    survey: &Survey,
-    facts: &Facts,
-    readiness: &Readiness,
-    jobs: &[Job<'_>],
-    notes: &mut Notes,
-) {
+pub(super) fn check(survey: &Survey, readiness: &Findings, jobs: &[Job<'_>], notes: &mut Notes) {
     let [mut version, mut known, mut at_rest, mut ready] = [(); 4].map(|()| BTreeSet::new());
     for reason in readiness
-        .reasons
+        .all
         .iter()
-        .filter(|it| it.is_transient() || matches!(it.lack, Lack::Unlinked | Lack::Lagging))
+        .filter(|it| it.is_transient() || matches!(it.kind, Kind::ReplicaWithoutLink | Kind::ReplicaLags))
     {
-        let failures = match reason.lack {
-            Lack::Disputed => &mut known,
-            Lack::Unfinished => &mut at_rest,
+        let failures = match reason.kind {
+            Kind::Disputed => &mut known,
+            Kind::Unfinished => &mut at_rest,
             _ => &mut ready,
         };
         failures.insert(reason.to_string());
@@ -90,7 +84,7 @@ pub(super) fn check(
     let members: BTreeMap<NodeId, &Node> = jobs.iter().flat_map(Job::members).map(|n| (n.id, n)).collect();
     let mut old = Vec::new();
     for node in members.into_values() {
-        let (address, field) = (&node.address, |name| facts.field(&node.id, name));
+        let (address, field) = (&node.address, |name| node.field(name));
         version.extend(match field("handover_version") {
             _ if !node.server.hands_over() => Some(format!("{address} runs {}", node.server.name)),
             Some(VERSION) => None,
@@ -103,11 +97,13 @@ pub(super) fn check(
                 Some(format!("{address} has the hand-over of release b8132e00"))
             }
         });
-        at_rest.extend(match (facts.unlisted_jobs.get(&node.id), field("handover_open_records")) {
-            (Some(why), _) => Some(format!("{address} does not list its jobs ({why})")),
-            (None, Some(_)) => None,
-            (None, None) => Some(format!("{address} does not show handover_open_records")),
-        });
+        at_rest.extend(
+            match (survey.member(&node.id).and_then(Member::unlisted_jobs), field("handover_open_records")) {
+                (Some(why), _) => Some(format!("{address} does not list its jobs ({why})")),
+                (None, Some(_)) => None,
+                (None, None) => Some(format!("{address} does not show handover_open_records")),
+            },
+        );
     }
     notes.warnings.extend((!old.is_empty()).then(|| {
         format!(

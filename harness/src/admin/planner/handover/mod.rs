@@ -11,16 +11,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use slotproof_model::{Flags, NodeId};
 
 use super::Faults;
-use super::cluster::Cluster;
 use super::notes::Notes;
-use super::snapshot::{Facts, Node};
+use super::snapshot::{Node, Snapshot};
 use crate::admin::Result;
+use crate::admin::findings::Findings;
 use crate::admin::manager::{Move, Survey, jobs};
-use crate::admin::readiness::Readiness;
 use job::Job;
 
 /// Whether these masters agree on the hand-over when one gives the other slots by atomic migration.
-pub(super) fn is_between(cluster: &Cluster, masters: [NodeId; 2]) -> bool {
+pub(super) fn is_between(cluster: &Snapshot, masters: [NodeId; 2]) -> bool {
     masters.iter().all(|id| cluster.node(id).is_some_and(|n| n.server.hands_over()))
 }
 
@@ -30,7 +29,7 @@ pub(super) fn is_between(cluster: &Cluster, masters: [NodeId; 2]) -> bool {
 /// When a node does not answer.
 pub(super) fn check(
     survey: &mut Survey,
-    (cluster, facts, readiness): (&Cluster, &Facts, &Readiness),
+    (cluster, readiness): (&Snapshot, &Findings),
     moves: &[Move],
     faults: Faults,
     notes: &mut Notes,
@@ -39,11 +38,11 @@ pub(super) fn check(
     if !jobs.is_empty() {
         match survey.is_saved() {
             true => notes.theorem = Some(assumptions::unread()),
-            false => assumptions::check(survey, facts, readiness, &jobs, notes),
+            false => assumptions::check(survey, readiness, &jobs, notes),
         }
-        risks::check(survey, (cluster, facts), &jobs, faults, notes)?;
+        risks::check(survey, cluster, &jobs, faults, notes)?;
         let members = jobs.iter().flat_map(Job::members);
-        notes.rules.extend(members.map(|n| n.server.judged_with(cluster.settings_of(n))));
+        notes.rules.extend(members.map(|n| n.server.judged_with(n.effective_settings())));
     }
     // Several jobs can have a node in common.
     for texts in [&mut notes.warnings, &mut notes.not_tried, &mut notes.conditions] {
@@ -56,7 +55,7 @@ pub(super) fn check(
 }
 
 /// Returns the hand-overs in the order in which they run. Warns of pairs in which only one master has it.
-fn jobs_of<'a>(survey: &Survey, cluster: &'a Cluster, moves: &[Move], notes: &mut Notes) -> Vec<Job<'a>> {
+fn jobs_of<'a>(survey: &Survey, cluster: &'a Snapshot, moves: &[Move], notes: &mut Notes) -> Vec<Job<'a>> {
     if !cluster.nodes.iter().any(|n| n.server.hands_over()) {
         return Vec::new();
     }

@@ -12,11 +12,10 @@ use crate::admin::Result;
 use crate::admin::manager::{Survey, counted};
 use crate::admin::observe::{Fsync, Reading};
 use crate::admin::planner::Faults;
-use crate::admin::planner::cluster::Cluster;
 use crate::admin::planner::harmful;
 use crate::admin::planner::notes::Notes;
-use crate::admin::planner::snapshot::{Facts, Node};
-use crate::admin::planner::tried::{Cause, Finding, Harm, Tried};
+use crate::admin::planner::snapshot::{Node, Snapshot};
+use crate::admin::planner::tried::{Cause, Harm, Tried, Violation};
 use crate::admin::planner::words::several;
 
 /// With fewer nodes, a majority needs each of them.
@@ -33,7 +32,6 @@ enum Files {
 
 /// The risks of the jobs of one change.
 struct Risks<'a> {
-    cluster: &'a Cluster,
     /// The files of the nodes that take part, as far as they are known.
     files: BTreeMap<NodeId, Files>,
     /// The masters that have a replica which answers.
@@ -48,7 +46,7 @@ struct Risks<'a> {
 /// When a node does not answer.
 pub(super) fn check(
     survey: &mut Survey,
-    (cluster, facts): (&Cluster, &Facts),
+    cluster: &Snapshot,
     jobs: &[Job<'_>],
     faults: Faults,
     notes: &mut Notes,
@@ -56,7 +54,7 @@ pub(super) fn check(
     let members: BTreeMap<NodeId, &Node> = jobs.iter().flat_map(Job::members).map(|n| (n.id, n)).collect();
     let mut files = BTreeMap::new();
     for node in members.values() {
-        files.extend(Files::read(survey, facts, node)?.map(|it| (node.id, it)));
+        files.extend(Files::read(survey, node)?.map(|it| (node.id, it)));
     }
     let unknown = several(members.into_values().filter(|n| !files.contains_key(&n.id)));
     notes.unchecked.extend(unknown.map(|nodes| format!("how durable the data files of {nodes} are")));
@@ -67,13 +65,13 @@ pub(super) fn check(
     }
     notes.may_fail_over = faults.crashes > 0 && jobs.iter().flat_map(Job::members).any(|n| !n.is_master());
     let followed = cluster.nodes.iter().filter(|n| !n.is_down).filter_map(|n| n.master).collect();
-    let mut risks = Risks { cluster, files, followed, faults, notes };
+    let mut risks = Risks { files, followed, faults, notes };
     for job in jobs {
         risks.replicas(job);
         risks.ends_of_shards(job);
         risks.restarts(job);
         risks.voters(job);
-        if !facts.reading(&job.source[0].id).is_some_and(Reading::is_linearizable) {
+        if !job.source[0].shows(Reading::is_linearizable) {
             risks.elections(job);
         }
     }
@@ -81,20 +79,18 @@ pub(super) fn check(
 }
 
 impl Files {
-    fn read(survey: &mut Survey, facts: &Facts, node: &Node) -> Result<Option<Self>> {
+    fn read(survey: &mut Survey, node: &Node) -> Result<Option<Self>> {
         if survey.is_saved() {
             return Ok(None);
         }
         let peer = survey.peer(&node.id)?;
-        Ok(match facts.field(&node.id, "handover_files") {
+        Ok(match node.field("handover_files") {
             Some("none") => Some(Self::None),
             Some("snapshot") => Some(Self::Snapshots),
             None if node.is_volatile => peer
                 .directive("save")?
                 .map(|times| if times.is_empty() { Self::None } else { Self::Snapshots }),
-            None | Some("aof") => {
-                Some(Self::AppendOnly(facts.policies.get(&node.id).and_then(|policy| policy.fsync)))
-            }
+            None | Some("aof") => Some(Self::AppendOnly(node.policy.fsync)),
             Some(_) => None,
         })
     }
@@ -167,7 +163,7 @@ impl Risks<'_> {
     /// Compares what the two shards keep if their nodes start again.
     fn restarts(&mut self, Job { source, target, .. }: &Job<'_>) {
         let (from, to) = (&source[0].address, &target[0].address);
-        let asks = |n: &Node| self.cluster.settings_of(n).start_asks_peers();
+        let asks = |n: &Node| n.effective_settings().start_asks_peers();
         if let Some(nodes) = several(target.iter().copied().filter(|n| target.len() > 1 && !asks(n))) {
             self.notes.warnings.push(format!(
                 "cluster-start-asks-peers is off or not shown at {nodes}. If such a master restarts, its \
@@ -238,7 +234,7 @@ impl Risks<'_> {
             "a node that an earlier job has made a replica fails permanently (fault)".into(),
         );
         let ends = struck(&spare, "fails permanently").chain(newcomers).take(deaths);
-        let finding = Finding {
+        let finding = Violation {
             harm: Harm::Unreachable,
             property: "L1".into(),
             complaint: format!(
@@ -277,7 +273,7 @@ impl Risks<'_> {
     }
 
     /// Adds a harm. `is_added` is false if the faults do as much harm without the change.
-    fn add(&mut self, fault: String, crashes: usize, is_added: bool, finding: Finding) {
+    fn add(&mut self, fault: String, crashes: usize, is_added: bool, finding: Violation) {
         let cause = if is_added { Cause::Change } else { Cause::Cluster };
         self.notes.losses.push(Tried {
             findings: vec![finding],
@@ -296,6 +292,6 @@ fn struck(nodes: &[&Node], event: &str) -> impl Iterator<Item = String> {
     nodes.iter().map(move |n| format!("{} {event} (fault)", n.address))
 }
 
-fn lost(why: &str, steps: Vec<String>) -> Finding {
-    Finding { harm: Harm::KeyLost, property: "S6".into(), complaint: why.into(), steps }
+fn lost(why: &str, steps: Vec<String>) -> Violation {
+    Violation { harm: Harm::KeyLost, property: "S6".into(), complaint: why.into(), steps }
 }

@@ -12,12 +12,12 @@ use std::time::{Duration, Instant};
 use slotproof_model::recipe::{Attempt, Diagnosis, Masters, Step, Trouble};
 use slotproof_model::{NodeId, SlotSet};
 
-use super::super::cluster::Cluster;
 use super::super::laboratory::Laboratory;
 use super::super::tried::Harm;
 use super::search::{Executor, Explored, Found, NEEDED, Patient};
 use crate::admin::Result;
 use crate::admin::manager::{Event, EventKind, Survey, set_of};
+use crate::admin::planner::snapshot::Snapshot;
 
 /// The parts of the whole time that the usual repair of one kind of trouble gets, and a search for
 /// another one.
@@ -49,7 +49,7 @@ pub(crate) struct Checker {
     /// The time that searches have taken. Questions and real repairs do not count.
     spent: Duration,
     /// The cluster, or the reason for which it is not known.
-    snapshot: Result<Cluster, String>,
+    snapshot: Result<Snapshot, String>,
     pub(crate) masters: Masters,
     /// The slots with any trouble.
     broken: SlotSet,
@@ -59,7 +59,7 @@ pub(crate) struct Checker {
 impl Checker {
     pub(crate) fn new(time: Duration) -> Self {
         let (masters, broken, known) = (Masters::default(), set_of([]), BTreeMap::new());
-        Self { time, spent: Duration::ZERO, snapshot: Ok(Cluster::default()), masters, broken, known }
+        Self { time, spent: Duration::ZERO, snapshot: Ok(Snapshot::default()), masters, broken, known }
     }
 
     /// Begins with another state of the cluster.
@@ -68,7 +68,7 @@ impl Checker {
     /// When a node has not answered in time, so that the survey has lost it.
     pub(crate) fn look(&mut self, survey: &mut Survey, masters: Masters, broken: SlotSet) -> Result<()> {
         let members = survey.members.len();
-        self.snapshot = match Cluster::read(survey).map(|(cluster, _)| cluster) {
+        self.snapshot = match Snapshot::read(survey) {
             Err(e) if survey.members.len() < members => return Err(e),
             read => read.map_err(|e| e.to_string()),
         };

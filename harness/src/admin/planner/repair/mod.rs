@@ -9,24 +9,24 @@ mod trouble;
 use std::fmt;
 
 use serde::Serialize;
+use slotproof_model::SlotSet;
 use slotproof_model::check::scenario::Evidence;
 use slotproof_model::recipe::{Command, Step};
-use slotproof_model::{NodeId, SlotSet};
 
 use super::Limits;
-use super::cluster::Cluster;
 use super::evidence::Conditions;
 use super::laboratory::Laboratory;
 use super::snapshot::Snapshot;
 use super::words::shown;
 use crate::admin::audit::verdict::{self, Demand};
-use crate::admin::audit::{Action, Finding, cure};
+use crate::admin::audit::{Action, Group, cure};
 use crate::admin::client::Access;
-use crate::admin::manager::hidden::{self, Hidden};
+use crate::admin::findings::keys::FOUND_AGAIN;
+use crate::admin::findings::{Findings, Kind, wait_for_agreement};
 use crate::admin::manager::masterless::{self, Promotion};
 use crate::admin::manager::roster::Roster;
 use crate::admin::manager::shell::quote;
-use crate::admin::manager::{self, Health, Survey, counted};
+use crate::admin::manager::{self, Survey, counted};
 use crate::admin::readiness::Receiver;
 use crate::admin::reshard::Kept;
 use crate::admin::{Result, failed};
@@ -88,11 +88,9 @@ pub struct Repair {
     /// A sentence for each change of members or roles. Their result may need further ones.
     pub changes: Vec<String>,
     /// The problems and risks that the audit reports, if no other repair comes first.
-    pub findings: Vec<Finding>,
+    pub findings: Vec<Group>,
     #[serde(skip)]
     demand: Demand,
-    #[serde(skip)]
-    pub(crate) strangers: Vec<(NodeId, NodeId)>,
     #[serde(skip)]
     pub(crate) new_masters: Vec<Promotion>,
 }
@@ -118,7 +116,7 @@ impl Repair {
                 .findings
                 .iter()
                 .filter(|it| self.demand.is_missed_by(it))
-                .flat_map(Finding::remedies)
+                .flat_map(|it| &it.remedies)
                 .all(|it| it.action != Action::Manual)
     }
 }
@@ -152,10 +150,10 @@ fn plan_slots(entry: &str, access: &Access, limits: &Limits, demand: Demand) -> 
     let (survey, mut repair) = examine(entry, access, limits, Sight::ReadOnly)?;
     if repair.is_healthy() {
         repair.demand = demand;
-        repair.findings = verdict::lasting(entry, access, demand, manager::AGREEMENT)?.report.findings;
+        repair.findings = verdict::lasting(entry, access, demand, manager::AGREEMENT)?.findings;
         // Only replicas show these two.
-        for (kind, article) in [("open-slot", "The"), ("last-copy", "The replica")] {
-            let cases = repair.findings.iter().filter(|it| it.kind == kind).flat_map(|it| &it.details);
+        for (kind, article) in [(Kind::OpenSlot, "The"), (Kind::LastCopy, "The replica")] {
+            let cases = repair.findings.iter().filter(|it| it.reported == kind).flat_map(|it| &it.details);
             repair.without_commands.extend(cases.map(|it| format!("{article} {}", it.text)));
         }
     }
@@ -191,7 +189,7 @@ pub(crate) fn examine(
     limits: &Limits,
     sight: Sight,
 ) -> Result<(Survey, Repair)> {
-    let (mut survey, health) = manager::wait_for_agreement(entry, access)?;
+    let (mut survey, found) = wait_for_agreement(entry, access)?;
     survey.uses_one_database()?;
     if let Some(text) = manager::left_unfinished(&mut survey)? {
         return Err(failed(text));
@@ -213,14 +211,14 @@ pub(crate) fn examine(
             absent.why
         )));
     }
-    manager::copies::none_ahead_of_repair(&survey, &health)?;
+    manager::copies::none_ahead_of_repair(&survey)?;
     let mut repair = Repair { entry: entry.into(), ..Repair::default() };
-    if !health.strangers.is_empty() {
-        meet(&mut repair, &mut survey, &health)?;
+    if found.has(Kind::Stranger) {
+        meet(&mut repair, &mut survey, &found)?;
         return Ok((survey, repair));
     }
-    if !health.masterless.is_empty() {
-        promote(&mut repair, &mut survey, &health)?;
+    if found.has(Kind::ShardWithoutMaster) {
+        promote(&mut repair, &mut survey, &found)?;
         return Ok((survey, repair));
     }
     match sight {
@@ -228,21 +226,23 @@ pub(crate) fn examine(
         Sight::MayOpenSlots => manager::jobs::none_under_way(&mut survey)?,
         Sight::ReadOnly => manager::jobs::certainly_none(&mut survey)?,
     }
-    let hidden = match sight {
-        Sight::MayOpenSlots => Hidden::locate(&mut survey)?,
-        Sight::ReadOnly => {
-            repair.hidden_keys = hidden::sentences(&mut survey)?;
-            Hidden::default()
-        }
-    };
+    match sight {
+        Sight::MayOpenSlots => survey.locate_hidden()?,
+        Sight::ReadOnly => survey.count_hidden()?,
+    }
+    let keys = Findings::of_keys(&survey);
+    if let Some(unknown) = keys.of(Kind::HiddenByJob).next() {
+        return Err(failed(unknown));
+    }
+    repair.hidden_keys.extend(keys.of(Kind::HiddenKeys).map(|it| it.text.clone()));
     if !repair.hidden_keys.is_empty() {
         return Ok((survey, repair));
     }
-    let held = trouble::held(&mut survey, &hidden)?;
-    let (snapshot, _) = Cluster::read(&mut survey)?;
+    trouble::count_keys(&mut survey)?;
+    let snapshot = Snapshot::read(&mut survey)?;
     let mut laboratory = Laboratory::new(limits.time);
-    let troubles = trouble::kinds(&survey, &held);
-    let masters = manager::troubles::masters(&survey, &health);
+    let troubles = trouble::kinds(&survey);
+    let masters = manager::troubles::masters(&survey);
     for (trouble, slots) in &troubles {
         if trouble.owners.is_empty() && trouble.holders.is_empty() {
             masterless::not_at_replicas(&mut survey, slots)?;
@@ -301,9 +301,11 @@ fn evicts_nothing(survey: &mut Survey, steps: &[Step], slots: &SlotSet) -> Resul
 
 /// Plans to introduce nodes that do not know each other. This comes before slots are examined,
 /// because no command can name an unknown node.
-fn meet(repair: &mut Repair, survey: &mut Survey, health: &Health) -> Result<()> {
-    for (viewer, node) in &health.strangers {
-        if let Some((slot, _)) = health.shared.iter().find(|(_, owners)| owners.contains(node)) {
+fn meet(repair: &mut Repair, survey: &mut Survey, found: &Findings) -> Result<()> {
+    for [viewer, node] in found.of(Kind::Stranger).filter_map(|it| it.ids.first_chunk()) {
+        if let Some(slot) =
+            found.of(Kind::SlotWithSeveralOwners).find(|it| it.ids.contains(node)).and_then(|it| it.slot)
+        {
             return Err(failed(format!(
                 "slot {slot} has several owners, and not all nodes know {}. When they meet, all owners but one delete its keys. \
                  slotproof cluster fix {} --search-multiple-owners moves the keys to one of them first",
@@ -317,13 +319,13 @@ fn meet(repair: &mut Repair, survey: &mut Survey, health: &Health) -> Result<()>
         let line = format!("{} cluster meet {} {port} {bus}", redis_cli(&at, &survey.access), quote(&ip));
         repair.introductions.push(line);
     }
-    repair.strangers.clone_from(&health.strangers);
     Ok(())
 }
 
 /// Plans to give a master to shards without one. Only their replicas have the keys of their slots.
-fn promote(repair: &mut Repair, survey: &mut Survey, health: &Health) -> Result<()> {
-    repair.new_masters = masterless::promotions(survey, &health.masterless)?;
+fn promote(repair: &mut Repair, survey: &mut Survey, found: &Findings) -> Result<()> {
+    let shards = Vec::from_iter(found.of(Kind::ShardWithoutMaster).map(|it| it.ids.clone()));
+    repair.new_masters = masterless::promotions(survey, &shards)?;
     for (at, line) in repair.new_masters.iter().flat_map(Promotion::commands) {
         repair.promotions.push(format!("{} cluster {line}", redis_cli(&survey.called(&at), &survey.access)));
     }
@@ -406,7 +408,7 @@ impl fmt::Display for Repair {
                 "\n    A repair without these keys could strand them, so no commands are printed. Only SETSLOT shows their slots.\
                  \n    slotproof plan {} fix --yes finds the slots in this way, and then plans and repairs.\n    {}",
                 quote(&self.entry),
-                manager::misplaced::FOUND_AGAIN
+                FOUND_AGAIN
             )?;
         }
         for text in &self.without_commands {
@@ -432,7 +434,7 @@ impl fmt::Display for Repair {
                 write!(f, "\n    {}", manager::forgotten::UNSEEN)?;
             }
             if t.may_revive {
-                write!(f, "\n    {}", manager::misplaced::FOUND_AGAIN)?;
+                write!(f, "\n    {}", FOUND_AGAIN)?;
             }
             if t.may_stop {
                 write!(

@@ -11,14 +11,14 @@ use slotproof_model::recipe::{Attempt, Command, Masters, Need, Script, Step, Tro
 use slotproof_model::{NodeId, Slot, SlotSet};
 
 use super::super::cast::{Cast, LEFT_OUT};
-use super::super::cluster::Cluster;
 use super::super::draft::{Draft, Key};
 use super::super::evidence::Conditions;
 use super::super::laboratory::Laboratory;
 use super::super::snapshot::Node;
 use super::super::trial::Trial;
-use super::super::tried::{Finding, Harm, Tried};
+use super::super::tried::{Harm, Tried, Violation};
 use crate::admin::Result;
+use crate::admin::planner::snapshot::Snapshot;
 
 /// The greatest number of nodes in a small world.
 const MAX_NODES: usize = 5;
@@ -54,7 +54,7 @@ pub(super) enum Explored {
     /// They repair the slot and lose nothing.
     Heals(Found),
     /// The worst that they can do.
-    Harms(Finding),
+    Harms(Violation),
     /// Nothing was found, but not all states were explored.
     Incomplete,
 }
@@ -85,7 +85,7 @@ pub(super) struct Patient<'a> {
 impl<'a> Patient<'a> {
     /// `slots` have this trouble. `broken` contains the slots with any trouble.
     pub(super) fn new(
-        snapshot: &'a Cluster,
+        snapshot: &'a Snapshot,
         masters: &'a Masters,
         trouble: &'a Trouble,
         (slots, broken): (&SlotSet, &SlotSet),
@@ -110,7 +110,7 @@ impl<'a> Patient<'a> {
         let mut alike: Vec<Vec<NodeId>> = Vec::new();
         for node in snapshot.nodes.iter().filter(|n| masters.running.contains(&n.id) && !ids.contains(&n.id))
         {
-            let kind = |id: &NodeId| (belief(id), snapshot.node(id).map(|n| snapshot.kind(n)));
+            let kind = |id: &NodeId| (belief(id), snapshot.node(id).map(|n| n.kind()));
             match alike.iter_mut().find(|group| kind(&group[0]) == kind(&node.id)) {
                 Some(group) => group.push(node.id),
                 None => alike.push(vec![node.id]),

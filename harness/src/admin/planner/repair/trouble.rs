@@ -1,20 +1,15 @@
 //! Finds what is wrong with the slots of a cluster. Slots in an equal state form one trouble,
 //! because the same commands repair all of them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use slotproof_model::recipe::Trouble;
 use slotproof_model::{NodeId, SLOTS, Slot, SlotSet};
 
 use super::super::snapshot::{Node, Snapshot};
-use crate::admin::manager::hidden::Hidden;
-use crate::admin::manager::parallel::side_by_side;
+use crate::admin::manager::Survey;
 use crate::admin::manager::troubles::troubles;
-use crate::admin::manager::{Member, Survey};
 use crate::admin::{Result, failed};
-
-/// For each master, the slots of which it holds keys.
-pub(super) type Held = BTreeMap<NodeId, BTreeSet<u16>>;
 
 /// Describes what is wrong, as a sentence without its full stop.
 pub(super) fn sentence(trouble: &Trouble, snapshot: &Snapshot) -> String {
@@ -40,42 +35,26 @@ pub(super) fn sentence(trouble: &Trouble, snapshot: &Snapshot) -> String {
     parts.join(", ")
 }
 
-/// Asks all masters of which slots they hold keys. Only slots that a master does not own, that are
-/// open, or that have several owners are included.
+/// Counts the keys that masters hold of slots which they do not own, which are open, or which have several owners.
 ///
 /// # Errors
 /// When a master does not answer, or its answer is invalid.
-pub(super) fn held(survey: &mut Survey, hidden: &Hidden) -> Result<Held> {
-    let open: BTreeSet<u16> =
-        survey.masters().flat_map(|m| m.migrating.keys().chain(m.importing.keys()).copied()).collect();
-    let shared: BTreeSet<u16> = crate::admin::manager::Health::seen(survey).shared.into_keys().collect();
-    let asked: Vec<u16> = open.union(&shared).copied().collect();
-    let limit = survey.access.patience.saturating_mul(6);
-    let members = std::mem::take(&mut survey.members);
-    let read = side_by_side(members, limit, move |mut member| {
-        let held = if member.is_master() { holds(&mut member, &asked) } else { Ok(BTreeSet::new()) };
-        (member, held)
+pub(super) fn count_keys(survey: &mut Survey) -> Result<()> {
+    let asked = Vec::from_iter(&survey.shared_slots() | &survey.marked_slots().into_iter().collect());
+    let (members, limit) = (survey.members.len(), survey.access.patience.saturating_mul(6));
+    let counted = survey.ask_each(limit, move |it| match it.is_master() {
+        true => it.count_keys(&asked).and_then(|()| it.count_foreign()),
+        false => Ok(()),
     });
-    let mut all = Held::new();
-    for read in read {
-        let (member, held) = read.ok_or_else(|| failed("a node did not count its keys in time"))?;
-        let mut held = held?;
-        held.extend(hidden.at(&member.id).map(|(slot, _)| slot));
-        all.insert(member.id, held);
-        survey.members.push(member);
+    if counted.len() < members {
+        return Err(failed("a node did not count its keys in time"));
     }
-    Ok(all)
-}
-
-fn holds(member: &mut Member, asked: &[u16]) -> Result<BTreeSet<u16>> {
-    let mut held: BTreeSet<u16> = member.peer.keys_in_slots(asked)?.into_keys().collect();
-    held.extend(member.foreign_keys()?.into_keys());
-    Ok(held)
+    counted.into_iter().try_for_each(|(_, counted)| counted)
 }
 
 /// Returns all kinds of trouble, each with its slots.
-pub(super) fn kinds(survey: &Survey, held: &Held) -> Vec<(Trouble, SlotSet)> {
-    let holders = |slot| held.iter().filter(|(_, slots)| slots.contains(&slot)).map(|(id, _)| *id).collect();
+pub(super) fn kinds(survey: &Survey) -> Vec<(Trouble, SlotSet)> {
+    let holders = |slot| survey.holders(slot).into_iter().map(|(id, _)| id).collect();
     let mut found: BTreeMap<Trouble, SlotSet> = BTreeMap::new();
     for (slot, trouble) in troubles(survey, holders) {
         found.entry(trouble).or_insert_with(|| SlotSet::new(SLOTS)).insert(Slot::new(slot));

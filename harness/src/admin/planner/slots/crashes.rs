@@ -8,11 +8,10 @@ use slotproof_model::recipe::{Attempt, Epochs, Stage, Step, Wait};
 
 use super::pair::Pair;
 use crate::admin::planner::cast::{Cast, Opened};
-use crate::admin::planner::cluster::Cluster;
 use crate::admin::planner::crashes::{Combination, Crash, End, combinations};
 use crate::admin::planner::delays::awaited_replica;
 use crate::admin::planner::draft::{Draft, NOT_FINISHED};
-use crate::admin::planner::snapshot::Node;
+use crate::admin::planner::snapshot::{Node, Snapshot};
 use crate::admin::planner::trial::{Round, Trial};
 use crate::admin::planner::{Tool, Way};
 
@@ -23,7 +22,7 @@ const MANY_VOTERS: usize = 5;
 /// Makes the worlds of one pair of masters.
 pub(super) struct Worlds<'a> {
     pair: &'a Pair,
-    snapshot: &'a Cluster,
+    snapshot: &'a Snapshot,
     way: &'a Way,
     /// The masters that neither give nor take the slot.
     observers: &'a [&'a Node],
@@ -52,7 +51,7 @@ enum Voters {
 impl<'a> Worlds<'a> {
     pub(super) fn new(
         pair: &'a Pair,
-        snapshot: &'a Cluster,
+        snapshot: &'a Snapshot,
         way: &'a Way,
         observers: &'a [&'a Node],
         present: usize,

@@ -7,9 +7,9 @@ use slotproof_model::NodeId;
 use slotproof_model::recipe::Atomic;
 
 use super::pair::Pair;
-use crate::admin::planner::cluster::Cluster;
 use crate::admin::planner::draft::Draft;
 use crate::admin::planner::harmful;
+use crate::admin::planner::snapshot::Snapshot;
 use crate::admin::planner::trial::{Round, Trial};
 use crate::admin::planner::{Faults, Tool, Way};
 
@@ -17,7 +17,7 @@ impl Pair {
     /// Returns the worlds in which a job fails or is slow although no node ends. `quiet` has no fault.
     pub(super) fn job_worlds(
         &self,
-        cluster: &Cluster,
+        cluster: &Snapshot,
         quiet: &Draft<'_>,
         faults: Faults,
         (way, atomic): (&Way, Atomic),

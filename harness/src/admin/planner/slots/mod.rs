@@ -12,7 +12,6 @@ use std::collections::BTreeSet;
 use slotproof_model::NodeId;
 use slotproof_model::recipe::{SlotMove, Step, Wait};
 
-use super::cluster::Cluster;
 use super::delays::awaited_replica;
 use super::draft::Draft;
 use super::harmful;
@@ -25,7 +24,7 @@ pub(super) use pair::{Pair, pairs};
 pub(super) use reads::check_reads;
 
 /// Returns what can happen in these moves, and no world has.
-pub(super) fn not_in_worlds(snapshot: &Cluster, moves: &[Move], way: &Way, faults: Faults) -> Vec<String> {
+pub(super) fn not_in_worlds(snapshot: &Snapshot, moves: &[Move], way: &Way, faults: Faults) -> Vec<String> {
     let followed: BTreeSet<NodeId> = snapshot.nodes.iter().filter_map(|n| n.master).collect();
     let is_guarded = |it: &Move| way.tool.guards([it.from, it.to].iter().filter_map(|id| snapshot.node(id)));
     let waits = |it: &Move| {
@@ -66,7 +65,7 @@ pub(super) fn not_in_worlds(snapshot: &Cluster, moves: &[Move], way: &Way, fault
 const MAX_NAMED: usize = 4;
 
 impl Part for Pair {
-    fn sentence(&self, snapshot: &Cluster) -> String {
+    fn sentence(&self, snapshot: &Snapshot) -> String {
         let slots = if self.slots.len() == 1 { "slot" } else { "slots" };
         format!(
             "{slots} {} from {} to {}",
@@ -76,12 +75,12 @@ impl Part for Pair {
         )
     }
 
-    fn trials(&self, snapshot: &Cluster, faults: Faults, way: &Way) -> Vec<Trial> {
+    fn trials(&self, snapshot: &Snapshot, faults: Faults, way: &Way) -> Vec<Trial> {
         let (observers, parts) = observers(snapshot, [&self.from, &self.to]);
         self.worlds(snapshot, faults, way, &observers, parts)
     }
 
-    fn other_ways(&self, snapshot: &Cluster, way: &Way) -> Vec<(String, Way)> {
+    fn other_ways(&self, snapshot: &Snapshot, way: &Way) -> Vec<(String, Way)> {
         let mut ways = Vec::new();
         if way.tool != Tool::Slotproof {
             let text = format!(
@@ -118,7 +117,7 @@ impl Part for Pair {
         ways
     }
 
-    fn delays_left_out(&self, snapshot: &Cluster, way: &Way) -> Vec<&'static str> {
+    fn delays_left_out(&self, snapshot: &Snapshot, way: &Way) -> Vec<&'static str> {
         let masters = [self.from, self.to];
         let mut all = Vec::new();
         if !self.given_before.is_empty() && self.empties_source(snapshot) {
@@ -148,7 +147,7 @@ impl Part for Pair {
         all
     }
 
-    fn left_out(&self, snapshot: &Cluster, crashes: u8, way: &Way) -> Vec<&'static str> {
+    fn left_out(&self, snapshot: &Snapshot, crashes: u8, way: &Way) -> Vec<&'static str> {
         let mut all = vec![
             "requests of clients while the target is replaced, or a replica restarts",
             "requests of clients together with commands, while another master is replaced",
@@ -187,18 +186,18 @@ impl Part for Pair {
 
 impl Pair {
     /// Whether the source gives its last slot away.
-    fn empties_source(&self, snapshot: &Cluster) -> bool {
+    fn empties_source(&self, snapshot: &Snapshot) -> bool {
         snapshot.node(&self.from).is_some_and(|n| n.slots.len() == self.slots.len() + self.given_before.len())
     }
 
     /// Whether the source has several slots, and gives all of them to this target.
-    fn takes_all_of_several(&self, snapshot: &Cluster) -> bool {
+    fn takes_all_of_several(&self, snapshot: &Snapshot) -> bool {
         self.slots.len() > 1 && self.given_before.is_empty() && self.empties_source(snapshot)
     }
 
     /// Whether only the first slot meets clients and a delay together. At the last slot, a client
     /// makes worlds of millions of states. A test in `stored` compares them with those without one.
-    fn delays_lack_clients(&self, snapshot: &Cluster, way: &Way) -> bool {
+    fn delays_lack_clients(&self, snapshot: &Snapshot, way: &Way) -> bool {
         let masters = [self.from, self.to].into_iter().filter_map(|id| snapshot.node(&id));
         way.atomic.is_none() && way.tool.guards(masters) && self.takes_all_of_several(snapshot)
     }
@@ -207,7 +206,7 @@ impl Pair {
     /// observers.
     pub(super) fn worlds(
         &self,
-        snapshot: &Cluster,
+        snapshot: &Snapshot,
         faults: Faults,
         way: &Way,
         observers: &[&Node],
@@ -239,7 +238,7 @@ impl Pair {
 
     /// Returns the worlds with a late heartbeat or a slow replica, and no fault. Each has one of these
     /// observers or one replica, because a further node would make it many times as large.
-    fn with_delays(&self, snapshot: &Cluster, way: &Way, observers: &[NodeId]) -> Vec<Trial> {
+    fn with_delays(&self, snapshot: &Snapshot, way: &Way, observers: &[NodeId]) -> Vec<Trial> {
         // If the source loses its last slot, a late heartbeat makes a world of millions of states.
         let alone = Self { given_before: set_of([]), ..self.clone() };
         let cast = |third: Option<NodeId>| {
@@ -260,14 +259,14 @@ impl Pair {
     /// Returns these nodes as they are when another slot has moved to the target. The target has
     /// taken the greatest epoch, and the others may not have heard of it. So the target takes the
     /// next slot without a new epoch. In Redis this step is then not forced to the disk.
-    fn after_another_slot(&self, snapshot: &Cluster, ids: &[NodeId]) -> Cluster {
+    fn after_another_slot(&self, snapshot: &Snapshot, ids: &[NodeId]) -> Snapshot {
         let greatest = snapshot.nodes.iter().map(|n| n.current_epoch).max().unwrap_or(0);
         let mut nodes: Vec<Node> = snapshot.nodes.iter().filter(|n| ids.contains(&n.id)).cloned().collect();
         for target in nodes.iter_mut().filter(|n| n.id == self.to) {
             target.epoch = greatest.saturating_add(1);
             target.current_epoch = target.epoch;
         }
-        Cluster { snapshot: Snapshot { nodes }, settings: snapshot.settings.clone(), ..Cluster::default() }
+        Snapshot::of(nodes)
     }
 }
 
@@ -275,7 +274,7 @@ impl Pair {
 /// A world needs one master of each kind: they differ by whether they have the epoch of one of the two
 /// moving masters. These masters come first in the list. Of each kind, the preferred master with the
 /// greatest epoch is chosen. Masters with other rules or settings are preferred in other lineups.
-pub(super) fn observers<'a>(snapshot: &'a Cluster, not: [&NodeId; 2]) -> (Vec<&'a Node>, usize) {
+pub(super) fn observers<'a>(snapshot: &'a Snapshot, not: [&NodeId; 2]) -> (Vec<&'a Node>, usize) {
     let epochs = not.map(|id| snapshot.node(id).map_or(0, |n| n.epoch));
     let mut all: Vec<&Node> = snapshot.voters().filter(|n| !not.contains(&&n.id)).collect();
     all.sort_by_key(|n| {

@@ -8,9 +8,9 @@ use slotproof_model::{NodeId, Slot, SlotSet};
 use super::script::Commands;
 use crate::admin::manager::{Move, set_of};
 use crate::admin::planner::cast::{Cast, LEFT_OUT};
-use crate::admin::planner::cluster::Cluster;
 use crate::admin::planner::draft::{Draft, Key};
 use crate::admin::planner::part::Way;
+use crate::admin::planner::snapshot::Snapshot;
 
 /// Slots that move from one master to another.
 #[derive(Clone, Debug)]
@@ -60,7 +60,7 @@ pub(in crate::admin::planner) fn pairs(moves: &[Move]) -> Vec<Pair> {
 }
 
 impl Pair {
-    pub(super) fn cast<'a>(&self, snapshot: &'a Cluster, ids: &[NodeId]) -> Cast<'a> {
+    pub(super) fn cast<'a>(&self, snapshot: &'a Snapshot, ids: &[NodeId]) -> Cast<'a> {
         let mark = |slot| match Slot::new(slot) {
             slot if self.slots.contains(slot) => MOVES,
             slot if self.given_before.contains(slot) => LEFT_OUT,

@@ -8,15 +8,15 @@ use slotproof_model::NodeId;
 
 use super::pair::{Pair, pairs};
 use crate::admin::manager::Move;
-use crate::admin::planner::cluster::Cluster;
 use crate::admin::planner::draft::Draft;
 use crate::admin::planner::part::Way;
 use crate::admin::planner::reads::{AT_MASTERS, AT_REPLICAS, ReadCheck, Reads};
+use crate::admin::planner::snapshot::Snapshot;
 use crate::admin::planner::trial::Trial;
 
 /// Judges the reads during these moves within this time. Returns `None` if no slot moves.
 pub(in crate::admin::planner) fn check_reads(
-    cluster: &Cluster,
+    cluster: &Snapshot,
     moves: &[Move],
     way: &Way,
     time: Duration,
@@ -54,7 +54,7 @@ struct Kind {
 }
 
 impl Pair {
-    fn kind(&self, cluster: &Cluster, replica: Option<NodeId>) -> Vec<Kind> {
+    fn kind(&self, cluster: &Snapshot, replica: Option<NodeId>) -> Vec<Kind> {
         let masters = [self.from, self.to];
         let epochs = masters.map(|id| cluster.node(&id).map_or(0, |node| node.epoch));
         let leaving = |id| if id == self.from { self.slots.len() + self.given_before.len() } else { 0 };
@@ -72,7 +72,7 @@ impl Pair {
 
     fn world_of_reads(
         &self,
-        cluster: &Cluster,
+        cluster: &Snapshot,
         way: &Way,
         property: &'static str,
         replica: Option<NodeId>,

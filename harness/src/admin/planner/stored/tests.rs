@@ -8,15 +8,15 @@ use std::sync::Arc;
 use slotproof_model::NodeId;
 
 use super::*;
-use crate::admin::manager::replacement::Stage;
 use crate::admin::manager::{Move, set_of};
-use crate::admin::planner::cluster::Cluster;
 use crate::admin::planner::crashes::End;
 use crate::admin::planner::laboratory::Laboratory;
 use crate::admin::planner::settings::Settings;
+use crate::admin::planner::snapshot::Snapshot;
 use crate::admin::planner::tests::{ONE_CRASH, UNLIMITED, cluster};
 use crate::admin::planner::trial::Round;
 use crate::admin::planner::{Faults, Part, Server, Way, replace, slots};
+use crate::admin::readiness::replacement::Stage;
 
 const VALKEY: &str = "valkey-9.1.0";
 const REDIS: &str = "redis-8.8.0";
@@ -68,7 +68,7 @@ impl Shape {
     }
 
     /// Each master but an empty one has two slots.
-    fn cluster(&self, server: &str) -> Cluster {
+    fn cluster(&self, server: &str) -> Snapshot {
         let slots = |n: u16| if n == 1 && self.has_empty_target { 0..0 } else { 2 * n..2 * n + 2 };
         let masters = Vec::from_iter((0..).map(slots).zip(self.epochs.iter().copied()));
         let mut cluster = cluster(&masters, &self.replicas, "hardened");
@@ -76,15 +76,14 @@ impl Shape {
         let descending = |n: usize| format!("{:040x}", ids.len() - n).parse().expect("a name");
         let reversed: BTreeMap<&NodeId, NodeId> = ids.iter().zip((0..).map(descending)).collect();
         let name = |id: NodeId| if self.has_reversed_names { reversed[&id] } else { id };
-        cluster.settings = ids.iter().map(|id| (name(*id), Settings::defaults())).collect();
         let server: Server = server.parse().expect("a server");
         for node in &mut cluster.nodes {
             (node.id, node.master, node.server) = (name(node.id), node.master.map(name), server.clone());
             node.current_epoch += u64::from(self.is_ahead);
             node.view.iter_mut().for_each(|it| (it.id, it.master) = (name(it.id), it.master.map(name)));
         }
-        for settings in cluster.settings.values_mut().filter(|_| !self.requires_coverage) {
-            settings.set("cluster-require-full-coverage", "no");
+        for node in cluster.nodes.iter_mut().filter(|_| !self.requires_coverage) {
+            node.settings.set("cluster-require-full-coverage", "no");
         }
         cluster
     }
@@ -116,7 +115,7 @@ impl Shape {
         (new.view[0].id, new.view[0].epoch, new.view[0].slots) = (new.id, 0, Arc::new(set_of([])));
         let old = &cluster.nodes[old];
         let parts = replace::parts([old.id, new.id], old.master.or(Some(old.id)), Stage::Join);
-        cluster.settings.insert(new.id, Settings::defaults());
+        new.settings = Settings::defaults();
         cluster.nodes.push(new);
         let way = Way { by_role, ..Way::default() };
         let mut trials = Vec::from_iter(parts.iter().flat_map(|part| part.trials(&cluster, ONE_CRASH, &way)));
@@ -347,7 +346,7 @@ fn larger_clusters_are_covered_and_small_worlds_have_the_verdict_of_the_search()
 
 #[test]
 fn a_cluster_that_differs_has_no_stored_verdict() {
-    let is_stored = |alter: fn(&mut Cluster)| {
+    let is_stored = |alter: fn(&mut Snapshot)| {
         let mut cluster =
             Shape { replicas: Vec::new(), ..Shape::all(&[[1, 2, 3]]).remove(0) }.cluster(VALKEY);
         alter(&mut cluster);
@@ -361,9 +360,9 @@ fn a_cluster_that_differs_has_no_stored_verdict() {
     assert!(!is_stored(|it| it.nodes[2].view[0].slots = Arc::new(set_of([]))));
     assert!(!is_stored(|it| it.nodes[2].server = "valkey-8.0.2".parse().expect("a server")));
     assert!(!is_stored(|it| it
-        .settings
-        .values_mut()
-        .for_each(|it| it.set("cluster-allow-replica-migration", "no"))));
+        .nodes
+        .iter_mut()
+        .for_each(|it| it.settings.set("cluster-allow-replica-migration", "no"))));
 }
 
 #[test]

@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use slotproof_model::NodeId;
 
-use super::kind::Kind;
-use super::remedy::{Action, Remedy, fix_all};
-use super::report::{Detail, listed};
+use super::finding::listed;
+use super::remedy::fix_all;
+use super::{Action, Finding, Kind, Remedy};
 use crate::admin::manager::placement::{Placement, Risk};
 use crate::admin::manager::{counted, quote};
 
 /// Returns the findings with their remedies. The `idle` masters could become replicas.
-pub(super) fn findings(placement: &Placement<'_>, idle: &[NodeId]) -> Vec<(Kind, Detail)> {
+pub(super) fn findings(placement: &Placement<'_>, idle: &[NodeId]) -> Vec<Finding> {
     let (risks, seats) = (placement.risks(), placement.seats);
     if risks.is_empty() {
         return Vec::new();
@@ -49,7 +49,7 @@ pub(super) fn findings(placement: &Placement<'_>, idle: &[NodeId]) -> Vec<(Kind,
             }
             _ => Arc::clone(&arrange),
         };
-        (kind(risk), Detail { nodes, text, remedy: Some(remedy), ..Detail::default() })
+        Finding { nodes, remedy: Some(remedy), ..Finding::new(kind(risk), &[], text) }
     };
     risks.into_iter().map(finding).collect()
 }
@@ -57,15 +57,14 @@ pub(super) fn findings(placement: &Placement<'_>, idle: &[NodeId]) -> Vec<(Kind,
 /// Returns a line for each kind of risk that a change has made more frequent.
 pub(crate) fn added(before: &Placement<'_>, after: &Placement<'_>) -> Vec<String> {
     let (old, new) = (before.risks(), findings(after, &[]));
-    let line = |cases: &[(Kind, Detail)]| {
-        let old = Vec::from_iter(old.iter().filter(|it| kind(**it) == cases[0].0));
+    let line = |cases: &[Finding]| {
+        let old = Vec::from_iter(old.iter().filter(|it| kind(**it) == cases[0].kind));
         let further = cases.len().checked_sub(old.len() + 1)?;
         let known =
             Vec::from_iter(old.iter().flat_map(|it| before.nodes(**it)).map(|n| &before.seats[n].address));
-        let (kind, detail) = cases.iter().min_by_key(|(_, it)| known.contains(&&it.nodes[0]))?;
-        Some(detail.line(kind.about().name, further))
+        Some(cases.iter().min_by_key(|it| known.contains(&&it.nodes[0]))?.line(further))
     };
-    new.chunk_by(|a, b| a.0 == b.0).filter_map(line).collect()
+    new.chunk_by(|a, b| a.kind == b.kind).filter_map(line).collect()
 }
 
 fn kind(risk: Risk) -> Kind {

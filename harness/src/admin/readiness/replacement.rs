@@ -3,12 +3,10 @@
 
 use slotproof_model::{Flags, NodeId};
 
-use super::health::Health;
-use super::newcomer::Newcomer;
-use super::shell::quote;
-use super::survey::{Member, Survey};
-use super::{AGREEMENT, JOINING, jobs, within};
 use crate::admin::client::{Access, Peer};
+use crate::admin::findings::{Findings, Kind};
+use crate::admin::manager::shell::quote;
+use crate::admin::manager::{AGREEMENT, JOINING, Member, Newcomer, Survey, jobs, within};
 use crate::admin::observe::Reading;
 use crate::admin::{Result, failed};
 
@@ -98,13 +96,13 @@ impl Replacement {
 fn settled(entry: &str, (old, new): (NodeId, NodeId), has_met: bool, access: &Access) -> Result<Survey> {
     let mut last = None;
     let mut is_good = |waits_for_new: bool| {
-        let mut survey = Survey::take(entry, access)?;
+        let survey = Survey::take(entry, access)?;
         survey.all_answer()?;
-        let mut health = Health::of(&mut survey)?;
-        health.strangers.retain(|(_, whom)| *whom != old);
+        let mut found = Findings::of_slots(&survey);
+        found.all.retain(|it| it.kind != Kind::Stranger || it.ids[1] != old);
         let is_joining = has_met && survey.member(&new).is_none()
-            || health.strangers.iter().any(|(who, whom)| [*who, *whom].contains(&new));
-        let good = health.is_good();
+            || found.of(Kind::Stranger).any(|it| it.ids.contains(&new));
+        let good = found.is_good();
         last = good.then_some(survey);
         Ok(if waits_for_new { !is_joining } else { good })
     };

@@ -14,7 +14,7 @@ pub(super) fn known_bug(bug: &KnownBug) -> String {
 }
 
 /// Returns the title of a hazard, and then its code.
-pub(super) fn hazard(code: &str) -> String {
+pub(crate) fn hazard(code: &str) -> String {
     format!("{} ({code})", hazard_title(code).unwrap_or("Known bug"))
 }
 

@@ -6,11 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use slotproof_model::NodeId;
 use slotproof_model::recipe::Atomic;
 
-use super::{silent_replica, supposed_shard};
 use crate::admin::Result;
 use crate::admin::client::info::refusal;
 use crate::admin::client::short;
-use crate::admin::manager::{Move, Survey, followers};
+use crate::admin::findings::Kind;
+use crate::admin::findings::replicas::followers;
+use crate::admin::manager::jobs::{silent_replica, supposed_shard};
+use crate::admin::manager::{Move, Survey};
 use crate::admin::observe::{Login, Reading};
 use crate::admin::resp::Value;
 
@@ -20,7 +22,7 @@ use crate::admin::resp::Value;
 ///
 /// # Errors
 /// When a master does not answer.
-pub(crate) fn obstacle(
+pub(crate) fn obstacle_to_jobs(
     survey: &mut Survey,
     moves: &[Move],
     doubts: &mut Vec<String>,
@@ -56,7 +58,9 @@ pub(crate) fn obstacle(
                 return Ok(Some(silent_replica(survey, replica, master)));
             }
             let reading = Reading::take_sections(survey.peer(&master)?, &[])?;
-            if let Some(node) = followers::find(survey, master, &reading).into_iter().find(|it| it.is_node) {
+            if let Some(node) =
+                followers(survey, master, &reading).into_iter().find(|it| it.kind == Kind::ForgottenReplica)
+            {
                 return Ok(Some(node.text));
             }
         }

@@ -1,12 +1,10 @@
-//! The remedy of each case of a finding, as data.
+//! The remedy of each finding, as data.
 
 use std::sync::Arc;
 
 use serde::Serialize;
 
-use super::cure::overrated;
-use super::kind::{About, Further, Kind};
-use super::report::Detail;
+use super::{Finding, Kind};
 use crate::admin::manager::{Member, Survey, moved, quote};
 
 /// What removes a finding.
@@ -43,42 +41,37 @@ impl Remedy {
         Arc::new(Self { action, command })
     }
 
-    /// Returns the remedy of one case. `is_stranded` means that the only node has keys.
-    pub(super) fn of(about: &About, detail: &Detail, survey: &Survey, is_stranded: bool) -> Arc<Self> {
-        let is = |kind: Further| About::from(kind).name == about.name;
+    /// Returns the remedy of a finding. `is_stranded` means that the only node has keys.
+    pub(crate) fn of(finding: &Finding, survey: &Survey, is_stranded: bool) -> Arc<Self> {
         let fix = || format!("slotproof cluster fix {}", quote(&survey.entry));
         let all = || fix_all(survey.members.iter().map(Member::address));
-        let node = || detail.nodes.last().and_then(|address| survey.find(address));
-        let (action, command) = match Kind::named(about.name) {
-            Some(Kind::UnreachableNode) => (Action::Gather, all() + " NEW"),
-            Some(Kind::SlotWithoutOwner | Kind::MisplacedKeys)
-                if is_stranded || survey.silent_owners() > 0 =>
-            {
+        let node = || finding.nodes.last().and_then(|address| survey.find(address));
+        let (action, command) = match finding.kind.reported() {
+            Kind::UnreachableNode => (Action::Gather, all() + " NEW"),
+            Kind::SlotWithoutOwner | Kind::MisplacedKeys if is_stranded || survey.silent_owners() > 0 => {
                 (Action::Gather, all() + " NEW")
             }
-            Some(Kind::SlotWithoutOwner | Kind::MisplacedKeys) if survey.advice_without_slots().is_some() => {
+            Kind::SlotWithoutOwner | Kind::MisplacedKeys if survey.advice_without_slots().is_some() => {
                 return Self::new(Action::Manual, None);
             }
-            Some(Kind::UnknownNode) if node().is_none() => {
-                let gone = quote(detail.nodes.last().map_or("ID", String::as_str));
+            Kind::UnknownNode if node().is_none() => {
+                let gone = quote(finding.nodes.last().map_or("ID", String::as_str));
                 (Action::Manual, format!("slotproof cluster del-node {} {gone}", quote(&survey.entry)))
             }
-            Some(
-                Kind::SlotWithoutOwner
-                | Kind::MisplacedKeys
-                | Kind::ShardWithoutMaster
-                | Kind::OpenSlot
-                | Kind::DifferentOwners
-                | Kind::UnknownNode,
-            ) => (Action::Repair, fix()),
-            Some(Kind::SlotWithSeveralOwners) => (Action::Repair, fix() + " --search-multiple-owners"),
-            Some(Kind::ReplicaWithoutMaster) => (Action::Arrange, all()),
-            Some(Kind::DifferentEpochs) if node().is_some_and(|it| overrated(survey).contains(&it.id)) => {
+            Kind::SlotWithoutOwner
+            | Kind::MisplacedKeys
+            | Kind::ShardWithoutMaster
+            | Kind::OpenSlot
+            | Kind::DifferentOwners
+            | Kind::UnknownNode => (Action::Repair, fix()),
+            Kind::SlotWithSeveralOwners => (Action::Repair, fix() + " --search-multiple-owners"),
+            Kind::ReplicaWithoutMaster => (Action::Arrange, all()),
+            Kind::DifferentEpochs if node().is_some_and(|it| survey.overrated().contains(&it.id)) => {
                 (Action::Arrange, all())
             }
-            None if is(Further::StuckMigration) => (Action::Repair, fix()),
-            None if is(Further::ForgottenReplica) => (Action::Repair, fix_all(detail.nodes.iter().cloned())),
-            None if is(Further::UnreachableAddress) => match node() {
+            Kind::StuckMigration => (Action::Repair, fix()),
+            Kind::ForgottenReplica => (Action::Repair, fix_all(finding.nodes.iter().cloned())),
+            Kind::UnreachableAddress => match node() {
                 Some(node) if survey.disputes_address(&node.id) => (Action::CorrectAddress, all()),
                 Some(node) if moved::other_address(survey, node).is_some() => (Action::CorrectAddress, fix()),
                 _ => return Self::new(Action::Manual, None),

@@ -1,24 +1,16 @@
-//! Finds differences between the views of nodes: members, owners, epochs and failures.
+//! Finds differences between the views of nodes: members, epochs and failures.
 
 use std::collections::BTreeMap;
 
-use slotproof_model::Flags;
+use slotproof_model::{Flags, NodeId};
 
-use super::kind::Kind;
-use super::report::{Detail, Findings, listed};
+use super::finding::listed;
+use super::{Findings, Kind};
 use crate::admin::client::Origin;
-use crate::admin::manager::{Health, Member, Survey};
+use crate::admin::manager::{Member, Survey};
 
 /// Compares the views of all nodes. Each of these differences may be normal for a moment.
-pub(super) fn examine(survey: &Survey, health: &Health, findings: &mut Findings) {
-    for text in &health.disagreements {
-        findings.add(Kind::DifferentOwners, Detail::at(&[], text.clone()));
-    }
-    for (viewer, node) in &health.strangers {
-        let (viewer, node) = (survey.called(viewer), survey.called(node));
-        let text = format!("{viewer} does not know {node}");
-        findings.add(Kind::UnknownNode, Detail::at(&[&viewer, &node], text));
-    }
+pub(crate) fn examine(survey: &Survey, findings: &mut Findings) {
     half_known(survey, findings);
     let members: BTreeMap<_, _> = survey.members.iter().map(|m| (m.id, m)).collect();
     for viewer in survey.viewers() {
@@ -45,7 +37,7 @@ fn half_known(survey: &Survey, findings: &mut Findings) {
                 absent.address,
                 first.address()
             );
-            findings.add(Kind::UnknownNode, Detail::at(&[&absent.address], text));
+            findings.add(Kind::UnknownNode, &[absent.id], text);
         }
     }
 }
@@ -55,24 +47,22 @@ fn compare(viewer: &Member, node: &Member, epoch: u64, flags: Flags, findings: &
     let (at, of) = (viewer.address(), node.address());
     if node.is_master() && epoch != node.epoch {
         let text = format!("{at} has recorded epoch {epoch} for {of}, which has epoch {}", node.epoch);
-        findings.add(Kind::DifferentEpochs, Detail::at(&[&at, &of], text));
+        findings.add(Kind::DifferentEpochs, &[viewer.id, node.id], text);
     }
     if flags.any(Flags::PFAIL.with(Flags::FAIL)) {
         let what = if flags.any(Flags::FAIL) { "has marked" } else { "suspects" };
         let failed = if flags.any(Flags::FAIL) { " as failed" } else { "" };
         let answers = if node.peer.origin == Origin::Live { ", which answers" } else { "" };
         let text = format!("{at} {what} {of}{failed}{answers}");
-        findings.add(Kind::SuspectedNode, Detail::at(&[&at, &of], text));
+        findings.add(Kind::SuspectedNode, &[viewer.id, node.id], text);
     }
 }
 
 fn equal_epochs(survey: &Survey, findings: &mut Findings) {
-    let mut epochs: BTreeMap<u64, Vec<String>> = BTreeMap::new();
-    for master in survey.masters() {
-        epochs.entry(master.epoch).or_default().push(master.address());
-    }
+    let mut epochs: BTreeMap<u64, Vec<NodeId>> = BTreeMap::new();
+    survey.masters().for_each(|master| epochs.entry(master.epoch).or_default().push(master.id));
     for (epoch, masters) in epochs.into_iter().filter(|(_, masters)| masters.len() > 1) {
-        let text = format!("{} have epoch {epoch}", listed(&masters));
-        findings.add(Kind::EqualEpochs, Detail { nodes: masters, text, ..Detail::default() });
+        let names = listed(&Vec::from_iter(masters.iter().map(|id| survey.called(id))));
+        findings.add(Kind::EqualEpochs, &masters, format!("{names} have epoch {epoch}"));
     }
 }

@@ -1,16 +1,14 @@
 //! Tries the addresses to which nodes send clients. A node may announce another address than the one
 //! at which it listens, or a hostname that leads nowhere.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use slotproof_model::{Flags, NodeId};
 
-use super::facts::AllFacts;
-use super::kind::{Further, Kind};
-use super::report::{Detail, Findings};
-use crate::admin::Result;
-use crate::admin::client::info::{Told, refusal};
+use super::{Findings, Kind};
+use crate::admin::client::info::refusal;
 use crate::admin::client::{Access, Peer, short};
+use crate::admin::manager::facts::Endpoint;
 use crate::admin::manager::parallel::side_by_side;
 use crate::admin::manager::{Member, Seen, Survey, moved};
 use crate::admin::resp::Value;
@@ -21,38 +19,6 @@ const MAX_FOR_NODE: usize = 4;
 const MAX_HOST: usize = 255;
 /// The host that a node names if it prefers hostnames, and knows none.
 const NO_HOSTNAME: &str = "?";
-
-/// A node, and the host and the port that clients are given for it.
-pub(super) type Endpoint = (NodeId, String, u16);
-
-/// Returns the endpoints that a node gives to clients.
-///
-/// # Errors
-/// When the connection fails.
-pub(super) fn read(member: &mut Member) -> Result<Told<BTreeSet<Endpoint>>> {
-    let ranges = match member.peer.call(&["CLUSTER", "SLOTS"])? {
-        Value::Array(ranges) => ranges,
-        other => return Ok(Err(format!("CLUSTER SLOTS: {}", refusal(&other)))),
-    };
-    let endpoint = |node: &Value| {
-        let Value::Array(parts) = node else { return None };
-        let [host, Value::Int(port), id, ..] = &parts[..] else { return None };
-        // Without a host, a client uses the one of its connection.
-        let host = host.text().filter(|host| !host.is_empty()).unwrap_or_else(|| member.peer.host.clone());
-        Some((id.text()?.parse().ok()?, host, u16::try_from(*port).ok()?))
-    };
-    // CLUSTER SLOTS leaves out a master without slots, to which ASK may send clients.
-    let mut all: BTreeSet<Endpoint> =
-        member.peer.known_as.iter().map(|(ip, port)| (member.id, ip.clone(), *port)).collect();
-    for range in &ranges {
-        let nodes = if let Value::Array(parts) = range { parts.get(2..) } else { None };
-        match nodes.and_then(|nodes| nodes.iter().map(endpoint).collect::<Option<Vec<_>>>()) {
-            Some(endpoints) => all.extend(endpoints),
-            None => return Ok(Err(format!("CLUSTER SLOTS: {}", refusal(range)))),
-        }
-    }
-    Ok(Ok(all))
-}
 
 /// What was found at an endpoint.
 enum Found {
@@ -81,11 +47,11 @@ fn visit((id, host, port): &Endpoint, access: &Access) -> Found {
 
 /// Tries each endpoint of a node that answers, unless the survey has reached the node there. A node
 /// that does not answer is a finding already.
-pub(super) fn examine(survey: &Survey, facts: &AllFacts, findings: &mut Findings) {
+pub(crate) fn examine(survey: &Survey, findings: &mut Findings) {
     let members: BTreeMap<NodeId, &Member> = survey.members.iter().map(|m| (m.id, m)).collect();
     let mut tellers: BTreeMap<&Endpoint, &Member> = BTreeMap::new();
     for teller in &survey.members {
-        for endpoint @ (id, host, port) in facts.get(&teller.id).iter().flat_map(|facts| &facts.endpoints) {
+        for endpoint @ (id, host, port) in &teller.facts.endpoints {
             if members.get(id).is_some_and(|node| (&node.peer.host, node.peer.port) != (host, *port)) {
                 tellers.entry(endpoint).or_insert(teller);
             }
@@ -99,7 +65,7 @@ pub(super) fn examine(survey: &Survey, facts: &AllFacts, findings: &mut Findings
             let node = survey.called(&of_node[0].0);
             let text =
                 format!("{node} has {} further addresses, and {MAX_FOR_NODE} were tried", of_node.len());
-            findings.add(Kind::RefusedRequest, Detail::at(&[&node], text));
+            findings.add(Kind::RefusedRequest, &[of_node[0].0], text);
         }
     }
     let (access, limit) = (survey.access.clone(), survey.access.patience.saturating_mul(3));
@@ -110,12 +76,12 @@ pub(super) fn examine(survey: &Survey, facts: &AllFacts, findings: &mut Findings
         match found.unwrap_or_else(|| Found::Nothing("no reply in time".into())) {
             Found::TheNode => {}
             Found::Unknown(why) => {
-                findings.add(Kind::RefusedRequest, Detail::at(&[&node], format!("{address}: {why}")));
+                findings.add(Kind::RefusedRequest, &[*id], format!("{address}: {why}"));
             }
             Found::Nothing(why) => {
                 let text =
                     format!("{teller} sends clients to {address} for the node that answers at {node}: {why}");
-                findings.add(Further::UnreachableAddress, Detail::at(&[&teller, &node], text));
+                findings.add(Kind::UnreachableAddress, &[tellers[endpoint].id, *id], text);
             }
         }
     }
@@ -130,7 +96,7 @@ pub(crate) fn has_outdated_address(survey: &Survey) -> bool {
 }
 
 /// Finds the wrong addresses that views show without a connection: two for one node, or one for two.
-pub(super) fn compare(survey: &Survey, findings: &mut Findings) {
+pub(crate) fn compare(survey: &Survey, findings: &mut Findings) {
     let members = survey.addresses();
     let has_address = |it: &&Seen| !it.address.ip.is_empty() && !it.flags.any(Flags::NOADDR);
     let (mut of_node, mut of_address) =
@@ -155,15 +121,12 @@ pub(super) fn compare(survey: &Survey, findings: &mut Findings) {
             false => format!("{} in the view of {}", seen.at(), viewer.address()),
         };
         let lines = Vec::from_iter(lines.values().take(MAX_FOR_NODE).map(line)).join(", and ");
-        findings.add(
-            Further::UnreachableAddress,
-            Detail::at(&[&members[id]], format!("{id} has the address {lines}")),
-        );
+        findings.add(Kind::UnreachableAddress, &[*id], format!("{id} has the address {lines}"));
     }
     for nodes in of_address.values() {
         if let [first, second, ..] = Vec::from_iter(nodes.values())[..] {
             let text = format!("{} and {} both have the address {}", first.id, second.id, first.at());
-            findings.add(Further::UnreachableAddress, Detail::at(&[&first.at()], text));
+            findings.add(Kind::UnreachableAddress, &[], text).nodes = vec![first.at()];
         }
     }
 }

@@ -2,19 +2,19 @@
 
 use std::collections::BTreeMap;
 
+use slotproof_model::NodeId;
 use slotproof_model::rules::{Coverage, KnownBug, Product, Rules, Version};
 
-use super::facts::AllFacts;
-use super::kind::Kind;
-use super::meanings;
-use super::report::{Detail, Findings};
+use super::{Findings, Kind, meanings};
 use crate::admin::manager::{Survey, counted};
+use crate::admin::observe::Reading;
 
-pub(super) fn examine(survey: &Survey, facts: &AllFacts, findings: &mut Findings) {
-    let mut nodes: BTreeMap<(Product, Version), Vec<String>> = BTreeMap::new();
+/// Judges the readings.
+pub(crate) fn examine(survey: &Survey, findings: &mut Findings) {
+    let mut nodes: BTreeMap<(Product, Version), Vec<NodeId>> = BTreeMap::new();
     for member in &survey.members {
-        if let Some(found) = facts.get(&member.id).and_then(|facts| facts.reading.version()) {
-            nodes.entry(found).or_default().push(member.address());
+        if let Some(found) = member.reading().and_then(Reading::version) {
+            nodes.entry(found).or_default().push(member.id);
         }
     }
     for ((product, version), nodes) in nodes {
@@ -24,7 +24,8 @@ pub(super) fn examine(survey: &Survey, facts: &AllFacts, findings: &mut Findings
         }
         let list = bugs.iter().copied().map(meanings::known_bug).collect::<Vec<_>>().join("; ");
         let ([a, b, c], n) = (version, counted(nodes.len(), "node"));
-        let mut text = format!("{product:?} {a}.{b}.{c} at {n}, for example {}: {list}", nodes[0]);
+        let mut text =
+            format!("{product:?} {a}.{b}.{c} at {n}, for example {}: {list}", survey.called(&nodes[0]));
         if Rules::of(product, version).coverage == Coverage::Newer {
             let [a, b] = product.newest_known();
             text += &format!(
@@ -32,7 +33,6 @@ pub(super) fn examine(survey: &Survey, facts: &AllFacts, findings: &mut Findings
                  or fewer"
             );
         }
-        let hazards = bugs.iter().map(|bug| bug.hazard).collect();
-        findings.add(Kind::KnownBug, Detail { nodes, text, hazards, ..Detail::default() });
+        findings.add(Kind::KnownBug, &nodes, text).hazards = bugs.iter().map(|bug| bug.hazard).collect();
     }
 }
