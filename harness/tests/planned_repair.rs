@@ -148,10 +148,12 @@ const STATES: &[Left] = &[
         ..REPAIRED
     },
     // In the next two states redis-cli does nothing, because the dead master does not answer.
+    // `plan fix` repairs the slot, and then reports that master.
     Left {
         what: "reshard, the source died, and its replica replaced it",
         start: Start::Replicas,
         steps: "import, migrate, move 4, stop A, elect a",
+        refusal: Some(("a node does not answer", "")),
         redis_cli: (1, 4),
         ..REPAIRED
     },
@@ -159,6 +161,7 @@ const STATES: &[Left] = &[
         what: "reshard, the target died, and its replica replaced it",
         start: Start::Replicas,
         steps: "import, migrate, move 4, stop B, elect b",
+        refusal: Some(("a node does not answer", "")),
         redis_cli: (1, 4),
         ..REPAIRED
     },

@@ -33,8 +33,6 @@ SWITCHED = {
     "after": "Run",
 }
 WRITTEN_AS = {"Run": "Fields"}
-# Like WRITTEN_AS, for a name that several types have.
-WRITTEN_IN_FOLDER_AS = {("audit", "Finding"): "FindingFields"}
 NAMES_OF = {"under_both_names": ["stale_headers", "d"]}
 
 ALWAYS, NOT_NULL, VALUE = "always present", "never null", "value "
@@ -111,9 +109,10 @@ class Types:
         """Returns the nearest type with this name, in the crate from which the file imports it."""
         is_of_model = re.search(rf"^use slotproof_model::[^;]*\b{name}[,;}}]", self.sources[file], re.MULTILINE)
         place = ["model"] if is_of_model else file.removesuffix(".rs").split("/")
-        imported = re.search(rf"^use crate::(?:\w+::)*(\w+)::[^;:]*\b{name}[,;}}]", self.sources[file], re.MULTILINE)
-        folder = imported[1] if imported else file.split("/")[-2]
-        written = WRITTEN_IN_FOLDER_AS.get((folder, name), WRITTEN_AS.get(name, name))
+        imported = re.search(rf"^use crate::((?:\w+::)+)[^;:]*\b{name}[,;}}]", self.sources[file], re.MULTILINE)
+        if imported:
+            place = [*place[:2], *imported[1].split("::")]
+        written = WRITTEN_AS.get(name, name)
         named = [item for item in self.items if item.name == written]
         nearness = [len(commonprefix([place, item.file.removesuffix(".rs").split("/")])) for item in named]
         if not named or nearness.count(max(nearness)) > 1:

@@ -21,7 +21,6 @@ OF_EVENTS = "cluster"
 ORDER = ["audit", "plan", "check", "simulate", "bench"]
 # The structs that have the comments for the fields of a struct which only serves for serialising.
 COMMENTED_IN = {
-    "FindingFields": [("harness/src/admin/audit/report.rs", "Finding")],
     "Fields": [("model/src/check/world/verdict/findings.rs", "Findings"), ("harness/src/report/check/run.rs", "Run")],
 }
 # The meanings of fields without a doc comment.
@@ -31,8 +30,6 @@ MEANINGS = {
     "doubts": "The reasons to doubt that a violation is really fixed.",
     "before": "The result without the switch.",
     "after": "The result with the switch.",
-    "severity": "How urgent the finding is.",
-    "remedies": "The actions that remove the finding.",
     "division": "How several processes have shared the search.",
     "name": "The heading of the column: the rules, or the value of the key.",
     "partial_order": "What `--partial-order` has left out.",

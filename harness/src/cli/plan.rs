@@ -7,10 +7,10 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use slotproof::admin::client::Access;
 use slotproof::admin::manager::{Reshard, is_doubt};
-use slotproof::admin::operate::{FixOptions, carry_out};
+use slotproof::admin::operate::{self, FixOptions};
 use slotproof::admin::planner::{
-    Answer, Change, Faults, Limits, MoveTerms, Repair, SavedCluster, Server, Strategy, Tool, plan_repair,
-    report_replacement, report_slots, report_with,
+    Answer, Change, Faults, Limits, MoveOptions, MoveTerms, Repair, SavedCluster, Server, Strategy, Tool,
+    plan_repair, report_replacement, report_slots, report_with,
 };
 use slotproof::admin::{Error, Result};
 use slotproof::report::check::limits;
@@ -140,8 +140,8 @@ enum What {
         #[command(flatten)]
         how: Replacing,
     },
-    /// Find the shortest list of commands that repairs the cluster without losing a key.
-    #[command(mut_arg("yes", |it| it.help("Send the commands, unless another option of `cluster fix` is given")))]
+    /// Print the commands with which `cluster fix` would repair the cluster, and what a search says about them.
+    #[command(mut_arg("yes", |it| it.help("Run `cluster fix`, unless another of its options is given")))]
     Fix {
         /// One node of the cluster, or all nodes, as for `slotproof cluster fix`.
         #[arg(value_name = "HOST:PORT")]
@@ -258,9 +258,10 @@ fn work(args: &Plan) -> Result<Exit> {
             Err(Error::Failed("saved views do not show the keys: plan this on the live cluster".into()))
         }
         What::Fix { at, how } => {
-            let (mut options, moves) = how.options();
+            let (mut options, mut moves) = how.options();
+            moves.plan_time = limits.time;
             options.other_nodes = first_and_others(at).1;
-            return fix(args, &entry, &options, &access, &limits, moves.yes);
+            return fix(args, &entry, options, &access, &limits, &moves);
         }
         What::Replace { .. } => report_replacement(&entry, node, &access, &limits),
         What::Reshard { how, .. } => match (how.named_slots(), &saved) {
@@ -308,23 +309,30 @@ fn show(args: &Plan, planned: &Planned<'_>) -> Result<Exit> {
     })
 }
 
-/// Prints the repair, or carries it out.
+/// Prints the repair. With `--yes`, it then runs `cluster fix`.
 fn fix(
     args: &Plan,
     entry: &str,
-    options: &FixOptions,
+    mut options: FixOptions,
     access: &Access,
     limits: &Limits,
-    yes: bool,
+    how: &MoveOptions,
 ) -> Result<Exit> {
-    let others = &options.other_nodes;
+    let (others, yes) = (&options.other_nodes, how.yes);
     let given = Vec::from_iter(OF_FIX.into_iter().filter(|(id, _)| is_given(id)));
-    // The planned commands could do the opposite of such an option, so they are not sent then.
+    let repair = plan_repair(entry, others, access, limits);
+    // Such an option could make `fix` do the opposite of the planned commands, so it does not run then.
     if yes && given.is_empty() {
-        carry_out(&mut Terminal::new()?, entry, access, options, limits, true)?;
+        match repair {
+            Ok(repair) if !repair.is_healthy() => out::line(repair),
+            // Nothing can be planned before `fix` has let such a node in.
+            Err(Error::StaysOut(..)) if !others.is_empty() => {}
+            planned => drop(planned?),
+        }
+        (options.search_multiple_owners, options.only_explored) = (true, true);
+        operate::fix(&mut Terminal::new()?, entry, access, &options, how)?;
         return Ok(Exit::Success);
     }
-    let repair = plan_repair(entry, others, access, limits);
     let is_needed = !repair.as_ref().is_ok_and(Repair::is_healthy);
     let mut last =
         Vec::from_iter(yes.then(|| "Nothing was sent: only cluster fix applies these options.".to_string()));

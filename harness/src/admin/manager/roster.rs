@@ -109,10 +109,9 @@ fn ask(addresses: &[String], access: &Access) -> Result<Vec<Member>> {
     let mut nodes = Vec::<Member>::new();
     let run_id = |node: &Member| Some(node.reading()?.field("run_id")?.to_string());
     for (address, answer) in addresses.iter().zip(answers) {
-        let node =
-            answer.unwrap_or_else(|| Err(failed(format!("{address}: no reply in time")))).map_err(|e| {
-                failed(format!("{e}\nEach named node must answer. Start this one, or leave it out"))
-            })?;
+        let node = answer
+            .unwrap_or_else(|| Err(failed(format!("{address}: no reply in time"))))
+            .map_err(|e| e.and_line("Each named node must answer. Start this one, or leave it out"))?;
         match nodes.iter().find(|it| it.id == node.id) {
             Some(twin) if run_id(twin) != run_id(&node) => {
                 return Err(failed(format!(

@@ -70,6 +70,8 @@ pub struct FixOptions {
     pub accept_misplaced: bool,
     /// Whether slots without an owner and without keys are assigned. A forgotten master then loses their keys.
     pub accept_empty_slots: bool,
+    /// Whether it stops at a repair of slots that was not explored, or that can destroy a key.
+    pub only_explored: bool,
 }
 
 /// Repairs the cluster as far as possible.
@@ -307,7 +309,7 @@ fn after_repair(survey: &mut Survey) -> Result<Findings> {
 ///
 /// # Errors
 /// When a master refuses, or a slot stays open.
-pub(super) fn close_stale_marks(console: &mut dyn Console, survey: &Survey) -> Result<()> {
+fn close_stale_marks(console: &mut dyn Console, survey: &Survey) -> Result<()> {
     let Some(mut now) = with_lasting_marks(survey)? else { return Ok(()) };
     for marks in stale_marks(&now) {
         console.step(format_args!("Sending CLUSTER SETSLOT STABLE, because {marks}."));

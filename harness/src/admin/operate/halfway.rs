@@ -87,7 +87,7 @@ impl Halfway {
             self.allow_eviction(console, slots, &question, (it.slot, &format!("{from} or at {to}")), at)?;
         }
         // An operator follows the usual recipe by itself, also when a master is replaced meanwhile.
-        if !slots.checked(console, it.slot, it.to).is_usual {
+        if !slots.checked(console, it.slot, it.to)?.is_usual {
             return slots.gather(console, survey, operator, it.slot, at);
         }
         // The estimate can be too low while few keys have arrived.
@@ -195,7 +195,7 @@ impl Halfway {
             "Taking the move back: slot {slot} stays with {from}, and {to} holds {} of it.",
             counted(keys, "key")
         ));
-        let repair = slots.checked(console, slot, it.from);
+        let repair = slots.checked(console, slot, it.from)?;
         if keys > 0 && !self.is_accepted {
             let question = "Clients miss the keys of the target until they are back. If they write one meanwhile, both \
                             values stay; if they delete one, it returns. Take such moves back? (type 'yes' to accept): ";

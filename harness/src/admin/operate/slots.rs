@@ -1,11 +1,10 @@
-//! The repairs of slots in `fix`. The recipe chooses the owner and the steps, the planner explores
-//! them, and the operator sends them. This file asks the questions and tells what happens.
+//! The repairs of slots in `fix`. The repairer chooses the owner and the steps, and the operator
+//! sends them. This file asks the questions and tells what happens.
 
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use slotproof_model::recipe::{Command, Diagnosis, Step, Trouble, share_out, split_at_recovery};
+use slotproof_model::recipe::{Command, Diagnosis, Step, split_at_recovery};
 use slotproof_model::{NodeId, SlotSet};
 
 use super::FixOptions;
@@ -14,12 +13,12 @@ use super::kept::with_doubts;
 use super::misplaced::left;
 use super::moves::{operator, show_warnings, step, stopped};
 use crate::admin::findings::Findings;
-use crate::admin::manager::troubles::{Holders, masters, troubles};
+use crate::admin::manager::troubles::Holders;
 use crate::admin::manager::{
     AGREEMENT, Console, Move, Survey, accepted, forgotten, masterless, not_explored, ranges_text, set_of,
     within,
 };
-use crate::admin::planner::{CheckedRepair, Checker, MoveOptions, PlanFirst};
+use crate::admin::planner::{CheckedRepair, MoveOptions, PlanFirst, Repairer};
 use crate::admin::reshard::{Gathered, MoveStep, Operator, Transport};
 use crate::admin::{Result, failed};
 
@@ -31,10 +30,7 @@ const NOT_IN_WORLDS: &str =
 pub(super) struct SlotRepairs<'a> {
     pub(super) how: &'a MoveOptions,
     pub(super) options: &'a FixOptions,
-    checker: Checker,
-    /// The keys that were counted, and the slots with any trouble, at the last [`Self::look`].
-    keys: Holders,
-    troubles: BTreeMap<u16, Trouble>,
+    repairer: Repairer,
     /// Whether a verdict was printed.
     has_verdict: bool,
     /// Why keys may be lost, be stale or have come back.
@@ -44,37 +40,13 @@ pub(super) struct SlotRepairs<'a> {
 impl<'a> SlotRepairs<'a> {
     pub(super) fn new(how: &'a MoveOptions, options: &'a FixOptions) -> Self {
         let time = if how.plan_first == PlanFirst::Nothing { Duration::ZERO } else { how.plan_time };
-        Self {
-            how,
-            options,
-            checker: Checker::new(time),
-            keys: Holders::new(),
-            troubles: BTreeMap::new(),
-            has_verdict: false,
-            doubts: Vec::new(),
-        }
+        Self { how, options, repairer: Repairer::new(time), has_verdict: false, doubts: Vec::new() }
     }
 
     /// Reads the troubles of a survey in which these keys were counted. Returns an operator for it.
     pub(super) fn look(&mut self, survey: &mut Survey, keys: Holders) -> Result<Operator> {
-        self.troubles =
-            troubles(survey, |slot| keys.get(&slot).into_iter().flatten().map(|(id, _)| *id).collect());
-        self.keys = keys;
-        let (masters, broken) = (masters(survey), set_of(self.troubles.keys().copied()));
-        self.checker.look(survey, masters, broken)?;
+        self.repairer.look(survey, keys)?;
         operator(survey, self.how)
-    }
-
-    fn trouble(&self, slot: u16) -> Trouble {
-        self.troubles.get(&slot).cloned().unwrap_or_default()
-    }
-
-    fn keys_at(&self, slot: u16, at: &NodeId) -> usize {
-        self.keys.get(&slot).into_iter().flatten().find(|(id, _)| id == at).map_or(0, |(_, keys)| *keys)
-    }
-
-    fn keeper(&self, survey: &Survey, slot: u16) -> Option<NodeId> {
-        self.trouble(slot).keeper(|id| (self.keys_at(slot, id), survey.member(id).map_or(0, |m| m.epoch)))
     }
 
     /// Returns the checked steps that leave a slot with this owner. Prints their verdict the first time.
@@ -83,24 +55,20 @@ impl<'a> SlotRepairs<'a> {
         console: &mut dyn Console,
         slot: u16,
         owner: NodeId,
-    ) -> Rc<CheckedRepair> {
-        let (repair, is_new) = self.checker.check(slot, &self.trouble(slot), owner);
+    ) -> Result<Rc<CheckedRepair>> {
+        let (repair, is_new) = self.repairer.check(slot, owner);
+        if self.options.only_explored && !repair.destroys_nothing() {
+            return Err(failed(format!(
+                "{repair}\nIt was not sent. slotproof cluster fix sends it nevertheless"
+            )));
+        }
         if is_new {
             console.event(&repair.as_ref().into());
             if !std::mem::replace(&mut self.has_verdict, true) {
                 not_explored(console, NOT_IN_WORLDS);
             }
         }
-        repair
-    }
-
-    /// Groups slots, each with its future owner, by their trouble and that owner.
-    fn alike(&self, slots: impl IntoIterator<Item = (u16, NodeId)>) -> BTreeMap<(Trouble, NodeId), Vec<u16>> {
-        let mut groups: BTreeMap<_, Vec<u16>> = BTreeMap::new();
-        for (slot, owner) in slots {
-            groups.entry((self.trouble(slot), owner)).or_default().push(slot);
-        }
-        groups
+        Ok(repair)
     }
 
     /// Repairs slots with several owners: one of them gets all keys, and remains the only owner.
@@ -143,7 +111,6 @@ impl<'a> SlotRepairs<'a> {
             return Err(failed(forgotten::CONSENT));
         }
         let mut operator = self.look(survey, keys)?;
-        let mut sizes: BTreeMap<NodeId, usize> = survey.masters().map(|m| (m.id, m.slots.len())).collect();
         let mut declined = false;
         let texts = [
             ("have no keys across the cluster", "covering with a random node"),
@@ -161,14 +128,8 @@ impl<'a> SlotRepairs<'a> {
                 declined = true;
                 continue;
             }
-            let keepers: Vec<Option<NodeId>> = group.iter().map(|slot| self.keeper(survey, *slot)).collect();
-            let mut spare =
-                share_out(&mut sizes, keepers.iter().filter(|id| id.is_none()).count()).into_iter();
-            let owners: Option<Vec<NodeId>> =
-                keepers.into_iter().map(|id| id.or_else(|| spare.next())).collect();
-            let owners = owners.ok_or_else(|| failed("no master answers"))?;
-            for ((_, owner), slots) in self.alike(group.into_iter().zip(owners)) {
-                let (repair, set) = (self.checked(console, slots[0], owner), set_of(slots.iter().copied()));
+            for ((_, owner), slots) in self.repairer.assign(survey, &group)? {
+                let (repair, set) = (self.checked(console, slots[0], owner)?, set_of(slots.iter().copied()));
                 operator.send_commands(&set, split_at_recovery(&repair.steps).0)?;
                 let slots = match slots[..] {
                     [slot] => format!("slot {slot}"),
@@ -198,9 +159,9 @@ impl<'a> SlotRepairs<'a> {
         }
         // A master moves no keys while it considers the cluster down because of any slot.
         let mut was_told = self.closed_views(console, survey, &mut operator)?;
-        let owned = open.iter().filter_map(|open| Some((open.slot, *open.owners.first()?)));
-        for ((trouble, _), slots) in self.alike(owned) {
-            let corrections = trouble.corrections(&self.checker.masters);
+        let owned = Vec::from_iter(open.iter().filter(|it| !it.owners.is_empty()).map(|it| it.slot));
+        for ((trouble, _), slots) in self.repairer.assign(survey, &owned)? {
+            let corrections = trouble.corrections(&self.repairer.masters);
             was_told |=
                 tell(console, survey, &mut operator, &set_of(slots), split_at_recovery(&corrections).0)?;
         }
@@ -266,13 +227,11 @@ impl<'a> SlotRepairs<'a> {
         survey: &Survey,
         operator: &mut Operator,
     ) -> Result<bool> {
-        let wrong = self.troubles.iter().filter_map(|(slot, trouble)| match trouble.owners[..] {
-            [owner] if !trouble.is_open() => Some((*slot, owner)),
-            _ => None,
-        });
+        let wrong = self.repairer.troubles.iter().filter(|(_, it)| it.owners.len() == 1 && !it.is_open());
+        let wrong = Vec::from_iter(wrong.map(|(slot, _)| *slot));
         let mut was_told = false;
-        for ((_, owner), slots) in self.alike(wrong) {
-            let repair = self.checked(console, slots[0], owner);
+        for ((_, owner), slots) in self.repairer.assign(survey, &wrong)? {
+            let repair = self.checked(console, slots[0], owner)?;
             let (first, then) = split_at_recovery(&repair.steps);
             was_told |= tell(console, survey, operator, &set_of(slots), &[first, then].concat())?;
         }
@@ -289,19 +248,19 @@ impl<'a> SlotRepairs<'a> {
         slot: u16,
         at: (usize, usize),
     ) -> Result<()> {
-        let owners = self.trouble(slot).owners.len();
-        let owner = self.keeper(survey, slot).filter(|_| owners > 0);
+        let owners = self.repairer.trouble(slot).owners.len();
+        let owner = self.repairer.owner(survey, slot).filter(|_| owners > 0);
         let owner = owner.ok_or_else(|| failed(format!("slot {slot} has lost its owner in the meantime")))?;
         let name = survey.called(&owner);
         if owners > 1 {
-            let keys = self.keys_at(slot, &owner);
+            let keys = self.repairer.keys_at(slot, &owner);
             console.step(format_args!(
                 "Slot {slot} has {owners} owners. {name} keeps it, since it has {keys} of its keys."
             ));
         }
-        let repair = self.checked(console, slot, owner);
+        let repair = self.checked(console, slot, owner)?;
         let senders = || repair.steps.iter().filter_map(Step::keys).map(|(from, _)| from);
-        for (from, keys) in senders().map(|from| (survey.called(&from), self.keys_at(slot, &from))) {
+        for (from, keys) in senders().map(|from| (survey.called(&from), self.repairer.keys_at(slot, &from))) {
             if keys > 0 {
                 console.step(format_args!(
                     "Moving all the {keys} keys of slot {slot} from {from} to its owner {name}"

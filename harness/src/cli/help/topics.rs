@@ -304,7 +304,7 @@ pub(super) const TOPICS: &[Topic] = &[
     Topic {
         path: "plan fix",
         group: "",
-        summary: "Find the shortest repair that loses no key",
+        summary: "Print what cluster fix would send",
         examples: &["plan fix 10.0.0.1:7000"],
         statuses: exit::PLAN_FIX,
         page: "operate/repair.md",

@@ -1,7 +1,6 @@
-//! Plans the repair of a cluster. Finds the shortest commands after which each slot has one owner
-//! with all its keys, whatever clients do meanwhile.
+//! `plan fix`: prints what `cluster fix` would send, as commands for a shell.
 
-mod checked;
+mod repairer;
 mod search;
 mod shell;
 mod trouble;
@@ -11,12 +10,10 @@ use std::fmt;
 use serde::Serialize;
 use slotproof_model::SlotSet;
 use slotproof_model::check::scenario::Evidence;
-use slotproof_model::recipe::{Command, Step};
+use slotproof_model::recipe::{Step, Trouble};
 
 use super::Limits;
 use super::evidence::Conditions;
-use super::laboratory::Laboratory;
-use super::snapshot::Snapshot;
 use super::words::shown;
 use crate::admin::audit::verdict::{self, Demand};
 use crate::admin::audit::{Action, Group, cure};
@@ -26,13 +23,13 @@ use crate::admin::findings::{Findings, Kind, wait_for_agreement};
 use crate::admin::manager::masterless::{self, Promotion};
 use crate::admin::manager::roster::Roster;
 use crate::admin::manager::shell::quote;
-use crate::admin::manager::{self, Survey, counted};
+use crate::admin::manager::{self, Survey, counted, set_of};
 use crate::admin::readiness::Receiver;
 use crate::admin::reshard::Kept;
 use crate::admin::{Result, failed};
-pub(crate) use checked::{CheckedRepair, Checker};
-use search::{Executor, Found, NEEDED, Patient};
-use shell::{Routes, redis_cli};
+pub(crate) use repairer::{CheckedRepair, Repairer};
+use search::{Found, NEEDED};
+use shell::{Script, redis_cli};
 
 /// Slots with one kind of trouble, and the commands that repair them.
 #[derive(Clone, Debug, Serialize)]
@@ -41,11 +38,11 @@ pub struct Treatment {
     pub slots: String,
     /// What is wrong, as a sentence without its full stop.
     pub trouble: String,
-    /// Lines for a shell. Empty if no repair was found.
+    /// Lines for a shell, with the steps that `cluster fix` sends.
     pub commands: Vec<String>,
     /// The number of states that were explored.
     pub states: usize,
-    /// What the searches of these commands show. `None` if no repair was found.
+    /// What the searches of these commands show. `None` if they have a `caveat`.
     pub evidence: Option<Evidence>,
     /// What that rests on.
     #[serde(flatten)]
@@ -55,16 +52,16 @@ pub struct Treatment {
     pub may_stop: bool,
     /// Whether keys come back that clients do not find now, and may have deleted at the owner.
     pub may_revive: bool,
-    /// Whether these keys belong to no open import, so that they move only with consent.
+    /// The verdict of the search, unless it has shown that the commands lose and hide no key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub caveat: Option<String>,
     #[serde(skip)]
-    pub(crate) needs_consent: bool,
-    /// Whether a forgotten master may have keys of the slots, so that they are assigned only with consent.
+    destroys_nothing: bool,
+    /// Whether the slots have no owner yet.
     #[serde(skip)]
-    pub(crate) may_orphan: bool,
+    assigns: bool,
     #[serde(skip)]
-    pub(crate) steps: Vec<Step>,
-    #[serde(skip)]
-    pub(crate) set: SlotSet,
+    set: SlotSet,
 }
 
 /// The repair of a cluster.
@@ -91,8 +88,6 @@ pub struct Repair {
     pub findings: Vec<Group>,
     #[serde(skip)]
     demand: Demand,
-    #[serde(skip)]
-    pub(crate) new_masters: Vec<Promotion>,
 }
 
 impl Repair {
@@ -111,7 +106,7 @@ impl Repair {
     pub fn is_whole(&self) -> bool {
         self.hidden_keys.is_empty()
             && self.without_commands.is_empty()
-            && self.treatments.iter().all(|t| !t.commands.is_empty())
+            && self.treatments.iter().all(|t| t.destroys_nothing)
             && self
                 .findings
                 .iter()
@@ -147,7 +142,7 @@ pub fn plan_repair(entry: &str, other_nodes: &[String], access: &Access, limits:
 }
 
 fn plan_slots(entry: &str, access: &Access, limits: &Limits, demand: Demand) -> Result<Repair> {
-    let (survey, mut repair) = examine(entry, access, limits, Sight::ReadOnly)?;
+    let (survey, mut repair) = examine(entry, access, limits)?;
     if repair.is_healthy() {
         repair.demand = demand;
         repair.findings = verdict::lasting(entry, access, demand, manager::AGREEMENT)?.findings;
@@ -174,21 +169,7 @@ fn plan_slots(entry: &str, access: &Access, limits: &Limits, demand: Demand) -> 
     Ok(repair)
 }
 
-/// What may be sent to a master that hides keys.
-#[derive(Clone, Copy)]
-pub(crate) enum Sight {
-    /// Only requests that read.
-    ReadOnly,
-    /// Also SETSLOT, which shows the slots of these keys.
-    MayOpenSlots,
-}
-
-pub(crate) fn examine(
-    entry: &str,
-    access: &Access,
-    limits: &Limits,
-    sight: Sight,
-) -> Result<(Survey, Repair)> {
+fn examine(entry: &str, access: &Access, limits: &Limits) -> Result<(Survey, Repair)> {
     let (mut survey, found) = wait_for_agreement(entry, access)?;
     survey.uses_one_database()?;
     if let Some(text) = manager::left_unfinished(&mut survey)? {
@@ -221,15 +202,8 @@ pub(crate) fn examine(
         promote(&mut repair, &mut survey, &found)?;
         return Ok((survey, repair));
     }
-    match sight {
-        // `fix` has warned of the nodes that do not list their jobs.
-        Sight::MayOpenSlots => manager::jobs::none_under_way(&mut survey)?,
-        Sight::ReadOnly => manager::jobs::certainly_none(&mut survey)?,
-    }
-    match sight {
-        Sight::MayOpenSlots => survey.locate_hidden()?,
-        Sight::ReadOnly => survey.count_hidden()?,
-    }
+    manager::jobs::certainly_none(&mut survey)?;
+    survey.count_hidden()?;
     let keys = Findings::of_keys(&survey);
     if let Some(unknown) = keys.of(Kind::HiddenByJob).next() {
         return Err(failed(unknown));
@@ -238,46 +212,45 @@ pub(crate) fn examine(
     if !repair.hidden_keys.is_empty() {
         return Ok((survey, repair));
     }
-    trouble::count_keys(&mut survey)?;
-    let snapshot = Snapshot::read(&mut survey)?;
-    let mut laboratory = Laboratory::new(limits.time);
-    let troubles = trouble::kinds(&survey);
-    let masters = manager::troubles::masters(&survey);
-    for (trouble, slots) in &troubles {
-        if trouble.owners.is_empty() && trouble.holders.is_empty() {
-            masterless::not_at_replicas(&mut survey, slots)?;
-            manager::forgotten::none_is_left_out(&mut survey, slots)?;
-        }
+    repair.treatments = treatments(&mut survey, limits)?;
+    Ok((survey, repair))
+}
+
+/// Asks the repairer for the steps of each slot with a trouble.
+fn treatments(survey: &mut Survey, limits: &Limits) -> Result<Vec<Treatment>> {
+    let (keys, mut repairer) = (trouble::count_keys(survey)?, Repairer::new(limits.time));
+    repairer.look(survey, keys)?;
+    let snapshot = repairer.snapshot.clone()?;
+    let is_keyless = |it: &Trouble| it.owners.is_empty() && it.holders.is_empty();
+    let keyless = set_of(repairer.troubles.iter().filter(|(_, it)| is_keyless(it)).map(|(slot, _)| *slot));
+    if !keyless.is_empty() {
+        masterless::not_at_replicas(survey, &keyless)?;
+        manager::forgotten::none_is_left_out(survey, &keyless)?;
     }
-    let broken = manager::set_of(troubles.iter().flat_map(|(_, slots)| slots.iter().map(u16::from)));
-    let count = troubles.len() as u32;
-    for (n, (trouble, slots)) in (1..).zip(troubles) {
-        // Each kind of trouble gets an equal share of the time that is left.
-        let keep = laboratory.left() / (count - n + 1) * (count - n);
-        let patient = Patient::new(&snapshot, &masters, &trouble, (&slots, &broken), Executor::Shell);
-        let found = patient.search(&mut laboratory, keep)?;
-        let evidence = found.is_some().then_some(NEEDED);
-        let Found { steps, states, may_stop, conditions } = found.unwrap_or_default();
-        evicts_nothing(&mut survey, &steps, &slots)?;
-        let routes = shell::routes(&mut survey, &steps)?;
-        repair.treatments.push(Treatment {
-            slots: shown(&slots),
+    let mut all = Vec::new();
+    for ((trouble, owner), slots) in
+        repairer.assign(survey, &Vec::from_iter(repairer.troubles.keys().copied()))?
+    {
+        let ((checked, _), set) = (repairer.check(slots[0], owner), set_of(slots));
+        evicts_nothing(survey, &checked.steps, &set)?;
+        let script = Script::new(survey, &trouble, &checked.steps)?;
+        let Found { states, may_stop, conditions, .. } = checked.proof().cloned().unwrap_or_default();
+        all.push(Treatment {
+            slots: shown(&set),
             trouble: trouble::sentence(&trouble, &snapshot),
-            commands: in_subshell(lines(&snapshot, access, &routes, &steps, &slots)),
-            may_revive: trouble.has_misplaced_keys(),
-            needs_consent: trouble.has_misplaced_keys() && trouble.importing.is_empty(),
-            may_orphan: trouble.owners.is_empty()
-                && trouble.holders.is_empty()
-                && manager::forgotten::needs_consent(&survey, &slots),
+            commands: script.lines(&set),
             states,
-            evidence,
+            evidence: checked.proof().map(|_| NEEDED),
             conditions,
             may_stop,
-            steps,
-            set: slots,
+            may_revive: trouble.has_misplaced_keys(),
+            caveat: checked.proof().is_none().then(|| checked.to_string()),
+            destroys_nothing: checked.destroys_nothing(),
+            assigns: trouble.owners.is_empty(),
+            set,
         });
     }
-    Ok((survey, repair))
+    Ok(all)
 }
 
 /// Returns an error if a master would evict keys during these steps. No world has a limit of memory.
@@ -325,53 +298,10 @@ fn meet(repair: &mut Repair, survey: &mut Survey, found: &Findings) -> Result<()
 /// Plans to give a master to shards without one. Only their replicas have the keys of their slots.
 fn promote(repair: &mut Repair, survey: &mut Survey, found: &Findings) -> Result<()> {
     let shards = Vec::from_iter(found.of(Kind::ShardWithoutMaster).map(|it| it.ids.clone()));
-    repair.new_masters = masterless::promotions(survey, &shards)?;
-    for (at, line) in repair.new_masters.iter().flat_map(Promotion::commands) {
+    for (at, line) in masterless::promotions(survey, &shards)?.iter().flat_map(Promotion::commands) {
         repair.promotions.push(format!("{} cluster {line}", redis_cli(&survey.called(&at), &survey.access)));
     }
     Ok(())
-}
-
-/// Gives commands a shell of their own, so that an error does not end the one of the operator.
-fn in_subshell(lines: Vec<String>) -> Vec<String> {
-    if lines.is_empty() {
-        return lines;
-    }
-    ["(".into()]
-        .into_iter()
-        .chain(lines.iter().map(|line| format!("    {line}")))
-        .chain([")".into()])
-        .collect()
-}
-
-/// Returns the shell commands for all slots with one kind of trouble.
-fn lines(
-    snapshot: &Snapshot,
-    access: &Access,
-    routes: &Routes,
-    steps: &[Step],
-    slots: &SlotSet,
-) -> Vec<String> {
-    let ranges = || slots.ranges().map(|(a, b)| (u16::from(a), u16::from(b)));
-    if steps.iter().all(|s| matches!(s, Step::Send { command: Command::Add | Command::Bump, .. })) {
-        let bounds: Vec<String> = ranges().map(|(a, b)| format!("{a} {b}")).collect();
-        let whole = |step: &Step| shell::lines(step, snapshot, access, routes, &bounds.join(" "), true);
-        return steps.iter().flat_map(whole).collect();
-    }
-    let commands = |slot: String| {
-        steps.iter().flat_map(move |step| shell::lines(step, snapshot, access, routes, &slot, false))
-    };
-    if let (1, Some(slot)) = (slots.len(), slots.iter().next()) {
-        return commands(slot.to_string()).collect();
-    }
-    let list: Vec<String> =
-        ranges().map(|(a, b)| if a == b { a.to_string() } else { format!("$(seq {a} {b})") }).collect();
-    let first = format!("for slot in {}; do", list.join(" "));
-    [first]
-        .into_iter()
-        .chain(commands("$slot".into()).map(|line| format!("    {line}")))
-        .chain(["done".to_string()])
-        .collect()
 }
 
 impl fmt::Display for Repair {
@@ -406,7 +336,7 @@ impl fmt::Display for Repair {
             write!(
                 f,
                 "\n    A repair without these keys could strand them, so no commands are printed. Only SETSLOT shows their slots.\
-                 \n    slotproof plan {} fix --yes finds the slots in this way, and then plans and repairs.\n    {}",
+                 \n    slotproof plan {} fix --yes finds the slots in this way, and then repairs.\n    {}",
                 quote(&self.entry),
                 FOUND_AGAIN
             )?;
@@ -417,20 +347,16 @@ impl fmt::Display for Repair {
         for t in &self.treatments {
             let count = counted(t.set.len(), "slot");
             write!(f, "\n\n{count}, {}: {}.", t.slots, t.trouble)?;
-            if t.commands.is_empty() {
-                write!(
+            match &t.caveat {
+                Some(caveat) => write!(f, "\n    [WARNING] {caveat}\n    cluster fix sends these commands:"),
+                None => write!(
                     f,
-                    "\n    No safe repair was found: there is none, or the search timed out (--max-time)."
-                )?;
-                continue;
-            }
-            write!(
-                f,
-                "\n    These commands repair it, and lose no key whatever clients do meanwhile ({} states, {NEEDED}):",
-                t.states
-            )?;
+                    "\n    These commands repair it, and lose no key whatever clients do meanwhile ({} states, {NEEDED}):",
+                    t.states
+                ),
+            }?;
             t.commands.iter().try_for_each(|line| write!(f, "\n    {line}"))?;
-            if t.steps.iter().any(|step| matches!(step, Step::Send { command: Command::Add, .. })) {
+            if t.assigns {
                 write!(f, "\n    {}", manager::forgotten::UNSEEN)?;
             }
             if t.may_revive {

@@ -1,7 +1,7 @@
-//! Explores repairs of a slot, and searches for the shortest one that works whatever happens meanwhile.
+//! Explores a repair of a slot, and searches for another one if it does harm.
 //!
-//! For each master that could own the slot, the recipe lists all useful steps. Parts of these lists
-//! are explored, the shortest first, until one repairs the slot in every order of events.
+//! The recipe lists all steps that can help to give the slot to its owner. Parts of this list are
+//! explored, the shortest first, until one repairs the slot in every order of events.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,7 +14,6 @@ use super::super::cast::{Cast, LEFT_OUT};
 use super::super::draft::{Draft, Key};
 use super::super::evidence::Conditions;
 use super::super::laboratory::Laboratory;
-use super::super::snapshot::Node;
 use super::super::trial::Trial;
 use super::super::tried::{Harm, Tried, Violation};
 use crate::admin::Result;
@@ -59,21 +58,12 @@ pub(super) enum Explored {
     Incomplete,
 }
 
-/// What executes a repair.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Executor {
-    /// A shell script. It does not wait, and ends at the first key that the owner has already.
-    Shell,
-    /// `slotproof cluster fix`, which has chosen this owner. It waits, and gathers all other keys if the
-    /// owner has one already.
-    Tool(NodeId),
-}
-
 /// One kind of trouble, with the small world in which repairs are explored.
 pub(super) struct Patient<'a> {
     masters: &'a Masters,
     trouble: &'a Trouble,
-    executor: Executor,
+    /// The master that is to own the slots.
+    owner: NodeId,
     cast: Cast<'a>,
     /// Groups of masters that can be treated alike. The first master of a group is in the small
     /// world, and stands for the group.
@@ -89,12 +79,10 @@ impl<'a> Patient<'a> {
         masters: &'a Masters,
         trouble: &'a Trouble,
         (slots, broken): (&SlotSet, &SlotSet),
-        executor: Executor,
+        owner: NodeId,
     ) -> Self {
         let mut about: BTreeSet<NodeId> = trouble.owners.iter().chain(&trouble.holders).copied().collect();
-        if let Executor::Tool(owner) = executor {
-            about.insert(owner);
-        }
+        about.insert(owner);
         let open = trouble.migrating.iter().chain(&trouble.importing).flat_map(|(a, b)| [*a, *b]);
         // A node refuses ADDSLOTS if it has recorded an owner, so this owner has to be in the world.
         let recorded = trouble.mistaken.iter().filter_map(|(_, owner)| *owner);
@@ -124,7 +112,7 @@ impl<'a> Patient<'a> {
             slot if broken.contains(slot) => LEFT_OUT,
             _ => 0,
         });
-        Self { masters, trouble, executor, cast, alike, is_whole }
+        Self { masters, trouble, owner, cast, alike, is_whole }
     }
 
     /// Returns the shortest repair, if one is found in time. Keeps the time `keep` for later.
@@ -132,17 +120,16 @@ impl<'a> Patient<'a> {
     /// # Errors
     /// As [`Laboratory::one`].
     pub(super) fn search(&self, laboratory: &mut Laboratory<'_>, keep: Duration) -> Result<Option<Found>> {
-        let plans: Vec<Vec<(Step, Need)>> =
-            self.possible_owners().into_iter().map(|id| self.candidates(id)).collect();
-        let longest = plans.iter().map(Vec::len).max().unwrap_or(0);
+        let mut plan = self.trouble.candidates(self.owner, self.masters);
+        plan.retain(|(step, _)| self.is_in_world(step));
         let mut second_best: Option<(usize, Found)> = None;
         // After a repair that may stop, as many lists again are explored to find one that never does.
         let (mut explored, mut enough) = (0usize, usize::MAX);
-        'search: for length in 1..=longest {
+        'search: for length in 1..=plan.len() {
             if second_best.as_ref().is_some_and(|(shortest, _)| length > shortest + DETOUR) {
                 break;
             }
-            for steps in plans.iter().flat_map(|plan| parts(plan, length)) {
+            for steps in parts(&plan, length) {
                 explored += 1;
                 let steps: Vec<Step> = steps.iter().flat_map(|step| self.for_all_alike(step)).collect();
                 let time = laboratory.left().saturating_sub(keep).min(LIMIT);
@@ -160,29 +147,6 @@ impl<'a> Patient<'a> {
             }
         }
         Ok(second_best.map(|(_, found)| found))
-    }
-
-    fn possible_owners(&self) -> Vec<NodeId> {
-        if let Executor::Tool(owner) = self.executor {
-            return vec![owner];
-        }
-        let about = self.trouble.nodes();
-        let involved: Vec<&&Node> =
-            self.cast.nodes.iter().filter(|n| self.masters.running.contains(&n.id)).collect();
-        let some: Vec<NodeId> = involved.iter().map(|n| n.id).filter(|id| about.contains(id)).collect();
-        if !some.is_empty() {
-            return some;
-        }
-        involved.iter().min_by_key(|n| n.slots.len()).map(|n| n.id).into_iter().collect()
-    }
-
-    /// Returns the candidates of the recipe that the executor can do at the nodes of the world.
-    fn candidates(&self, owner: NodeId) -> Vec<(Step, Need)> {
-        let mut all = self.trouble.candidates(owner, self.masters);
-        all.retain(|(step, _)| {
-            self.is_in_world(step) && !(self.executor == Executor::Shell && matches!(step, Step::Wait(_)))
-        });
-        all
     }
 
     /// Whether a step is in the script. Steps that move keys always are, so a world without their nodes
@@ -249,7 +213,7 @@ impl<'a> Patient<'a> {
         if let Some(failure) = failure(&explore(0, &quiet.keys)?, Harm::None) {
             return Ok(failure);
         }
-        let together = if self.keys_are_independent(&steps) { 1 } else { KEYS.len() };
+        let together = if self.keys_are_independent() { 1 } else { KEYS.len() };
         let mut found = Found { steps, ..Found::default() };
         for keys in quiet.keys.chunks(together) {
             let tried = explore(1, keys)?;
@@ -270,23 +234,9 @@ impl<'a> Patient<'a> {
     }
 
     /// Whether it does no harm to other keys if MIGRATE refuses one. Then each key is explored by itself.
-    /// This needs a slot that no master loses. The tool gathers the other keys anyway. A shell leaves
-    /// them where they are, which is harmless only if clients did not find them before.
-    fn keys_are_independent(&self, steps: &[Step]) -> bool {
-        let only_gathers = |step: &Step| {
-            matches!(
-                step,
-                Step::GatherKeys { .. } | Step::Send { command: Command::Importing(_) | Command::Stable, .. }
-            )
-        };
-        match self.executor {
-            Executor::Tool(owner) => self.trouble.owners.iter().all(|id| *id == owner),
-            Executor::Shell => {
-                self.trouble.owners.len() == 1
-                    && self.trouble.migrating.is_empty()
-                    && steps.iter().all(only_gathers)
-            }
-        }
+    /// This needs a slot that no master loses, because the tool gathers the other keys anyway.
+    fn keys_are_independent(&self) -> bool {
+        self.trouble.owners.iter().all(|id| *id == self.owner)
     }
 }
 

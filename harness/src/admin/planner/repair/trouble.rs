@@ -1,14 +1,11 @@
-//! Finds what is wrong with the slots of a cluster. Slots in an equal state form one trouble,
-//! because the same commands repair all of them.
-
-use std::collections::BTreeMap;
+//! Counts the keys of all slots that may have a trouble, and describes a trouble.
 
 use slotproof_model::recipe::Trouble;
-use slotproof_model::{NodeId, SLOTS, Slot, SlotSet};
+use slotproof_model::{NodeId, SLOTS};
 
 use super::super::snapshot::{Node, Snapshot};
 use crate::admin::manager::Survey;
-use crate::admin::manager::troubles::troubles;
+use crate::admin::manager::troubles::Holders;
 use crate::admin::{Result, failed};
 
 /// Describes what is wrong, as a sentence without its full stop.
@@ -39,7 +36,7 @@ pub(super) fn sentence(trouble: &Trouble, snapshot: &Snapshot) -> String {
 ///
 /// # Errors
 /// When a master does not answer, or its answer is invalid.
-pub(super) fn count_keys(survey: &mut Survey) -> Result<()> {
+pub(super) fn count_keys(survey: &mut Survey) -> Result<Holders> {
     let asked = Vec::from_iter(&survey.shared_slots() | &survey.marked_slots().into_iter().collect());
     let (members, limit) = (survey.members.len(), survey.access.patience.saturating_mul(6));
     let counted = survey.ask_each(limit, move |it| match it.is_master() {
@@ -49,15 +46,6 @@ pub(super) fn count_keys(survey: &mut Survey) -> Result<()> {
     if counted.len() < members {
         return Err(failed("a node did not count its keys in time"));
     }
-    counted.into_iter().try_for_each(|(_, counted)| counted)
-}
-
-/// Returns all kinds of trouble, each with its slots.
-pub(super) fn kinds(survey: &Survey) -> Vec<(Trouble, SlotSet)> {
-    let holders = |slot| survey.holders(slot).into_iter().map(|(id, _)| id).collect();
-    let mut found: BTreeMap<Trouble, SlotSet> = BTreeMap::new();
-    for (slot, trouble) in troubles(survey, holders) {
-        found.entry(trouble).or_insert_with(|| SlotSet::new(SLOTS)).insert(Slot::new(slot));
-    }
-    found.into_iter().collect()
+    counted.into_iter().try_for_each(|(_, counted)| counted)?;
+    Ok((0..SLOTS).map(|slot| (slot, survey.holders(slot))).collect())
 }

@@ -1,7 +1,8 @@
-//! Checks the repairs of `slotproof cluster fix` before they are sent.
+//! Chooses the owner and the steps for each slot that needs a repair. `slotproof cluster fix` sends these
+//! steps, and `slotproof plan fix` prints them.
 //!
 //! The usual repair of the recipe is explored from the state of the real cluster. If it does harm there,
-//! other steps with the same owner are searched. **A repair is never held back for lack of a proof**,
+//! other steps with the same owner are searched. **`cluster fix` holds no repair back for lack of a proof**,
 //! because the cluster may be down meanwhile. The verdict says what is known about it.
 
 use std::collections::BTreeMap;
@@ -9,15 +10,16 @@ use std::fmt;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use slotproof_model::recipe::{Attempt, Diagnosis, Masters, Step, Trouble};
-use slotproof_model::{NodeId, SlotSet};
+use slotproof_model::NodeId;
+use slotproof_model::recipe::{Attempt, Diagnosis, Masters, Step, Trouble, share_out};
 
 use super::super::laboratory::Laboratory;
 use super::super::tried::Harm;
-use super::search::{Executor, Explored, Found, NEEDED, Patient};
-use crate::admin::Result;
+use super::search::{Explored, Found, NEEDED, Patient};
+use crate::admin::manager::troubles::{Holders, masters, troubles};
 use crate::admin::manager::{Event, EventKind, Survey, set_of};
 use crate::admin::planner::snapshot::Snapshot;
+use crate::admin::{Result, failed};
 
 /// The parts of the whole time that the usual repair of one kind of trouble gets, and a search for
 /// another one.
@@ -44,41 +46,87 @@ enum Verdict {
 }
 
 /// Explores each kind of trouble once, within one time limit.
-pub(crate) struct Checker {
+pub(crate) struct Repairer {
     time: Duration,
     /// The time that searches have taken. Questions and real repairs do not count.
     spent: Duration,
     /// The cluster, or the reason for which it is not known.
-    snapshot: Result<Snapshot, String>,
+    pub(super) snapshot: Result<Snapshot>,
     pub(crate) masters: Masters,
-    /// The slots with any trouble.
-    broken: SlotSet,
+    /// The keys that were counted, and the slots with any trouble, at the last [`Self::look`].
+    keys: Holders,
+    pub(crate) troubles: BTreeMap<u16, Trouble>,
     known: BTreeMap<(Trouble, NodeId), Rc<CheckedRepair>>,
 }
 
-impl Checker {
+impl Repairer {
     pub(crate) fn new(time: Duration) -> Self {
-        let (masters, broken, known) = (Masters::default(), set_of([]), BTreeMap::new());
-        Self { time, spent: Duration::ZERO, snapshot: Ok(Snapshot::default()), masters, broken, known }
+        Self {
+            time,
+            spent: Duration::ZERO,
+            snapshot: Ok(Snapshot::default()),
+            masters: Masters::default(),
+            keys: Holders::new(),
+            troubles: BTreeMap::new(),
+            known: BTreeMap::new(),
+        }
     }
 
-    /// Begins with another state of the cluster.
+    /// Begins with another state of the cluster, in which these keys were counted.
     ///
     /// # Errors
     /// When a node has not answered in time, so that the survey has lost it.
-    pub(crate) fn look(&mut self, survey: &mut Survey, masters: Masters, broken: SlotSet) -> Result<()> {
+    pub(crate) fn look(&mut self, survey: &mut Survey, keys: Holders) -> Result<()> {
+        self.troubles =
+            troubles(survey, |slot| keys.get(&slot).into_iter().flatten().map(|(id, _)| *id).collect());
+        (self.masters, self.keys) = (masters(survey), keys);
         let members = survey.members.len();
         self.snapshot = match Snapshot::read(survey) {
             Err(e) if survey.members.len() < members => return Err(e),
-            read => read.map_err(|e| e.to_string()),
+            read => read,
         };
-        (self.masters, self.broken) = (masters, broken);
         self.known.clear();
         Ok(())
     }
 
+    pub(crate) fn trouble(&self, slot: u16) -> Trouble {
+        self.troubles.get(&slot).cloned().unwrap_or_default()
+    }
+
+    pub(crate) fn keys_at(&self, slot: u16, at: &NodeId) -> usize {
+        self.keys.get(&slot).into_iter().flatten().find(|(id, _)| id == at).map_or(0, |(_, keys)| *keys)
+    }
+
+    /// Returns the master that is to own a slot, if any has a tie to it. An interrupted move is finished.
+    pub(crate) fn owner(&self, survey: &Survey, slot: u16) -> Option<NodeId> {
+        let trouble = self.trouble(slot);
+        match trouble.diagnosis() {
+            Diagnosis::Halfway { to, .. } => Some(to),
+            _ => trouble.keeper(|id| (self.keys_at(slot, id), survey.member(id).map_or(0, |m| m.epoch))),
+        }
+    }
+
+    /// Groups slots by their trouble and their future owner. Slots without a tie to any master go to the
+    /// masters with the fewest slots.
+    pub(crate) fn assign(
+        &self,
+        survey: &Survey,
+        slots: &[u16],
+    ) -> Result<BTreeMap<(Trouble, NodeId), Vec<u16>>> {
+        let owners = Vec::from_iter(slots.iter().map(|slot| self.owner(survey, *slot)));
+        let mut sizes = survey.masters().map(|m| (m.id, m.slots.len())).collect();
+        let mut spare = share_out(&mut sizes, owners.iter().filter(|id| id.is_none()).count()).into_iter();
+        let mut groups: BTreeMap<_, Vec<u16>> = BTreeMap::new();
+        for (&slot, owner) in slots.iter().zip(owners) {
+            let owner = owner.or_else(|| spare.next()).ok_or_else(|| failed("no master answers"))?;
+            groups.entry((self.trouble(slot), owner)).or_default().push(slot);
+        }
+        Ok(groups)
+    }
+
     /// Returns the steps that make `owner` the owner of a slot, and whether they were checked just now.
-    pub(crate) fn check(&mut self, slot: u16, trouble: &Trouble, owner: NodeId) -> (Rc<CheckedRepair>, bool) {
+    pub(crate) fn check(&mut self, slot: u16, owner: NodeId) -> (Rc<CheckedRepair>, bool) {
+        let trouble = &self.trouble(slot);
         let kind = (trouble.clone(), owner);
         if let Some(known) = self.known.get(&kind) {
             return (Rc::clone(known), false);
@@ -111,11 +159,11 @@ impl Checker {
             (_, Diagnosis::StaleSource(_)) => {
                 return not_explored("in a world only an owner migrates a slot");
             }
-            (Err(why), _) => return not_explored(why),
+            (Err(why), _) => return not_explored(&why.to_string()),
             (Ok(snapshot), _) => snapshot,
         };
-        let slots = (&set_of([slot]), &self.broken);
-        let patient = Patient::new(snapshot, &self.masters, trouble, slots, Executor::Tool(owner));
+        let slots = (&set_of([slot]), &set_of(self.troubles.keys().copied()));
+        let patient = Patient::new(snapshot, &self.masters, trouble, slots, owner);
         if !patient.is_whole {
             return not_explored("too many nodes are involved");
         }
@@ -138,10 +186,25 @@ impl Checker {
     }
 }
 
+impl CheckedRepair {
+    /// Returns the result of its search, if that has shown that it loses and hides no key.
+    pub(super) fn proof(&self) -> Option<&Found> {
+        if let Verdict::Safe(found) = &self.verdict { Some(found) } else { None }
+    }
+
+    /// Whether a search has shown that it destroys no key. It may leave a misplaced one for a later step.
+    pub(crate) fn destroys_nothing(&self) -> bool {
+        match self.verdict {
+            Verdict::Safe(_) => true,
+            Verdict::Harmful(harm) => harm < Harm::KeyLost,
+            Verdict::NotExplored(_) => false,
+        }
+    }
+}
+
 impl From<&CheckedRepair> for Event {
     fn from(repair: &CheckedRepair) -> Self {
-        let is_safe = matches!(repair.verdict, Verdict::Safe(_));
-        Self::new(if is_safe { EventKind::Ok } else { EventKind::Warning }, repair)
+        Self::new(if repair.proof().is_some() { EventKind::Ok } else { EventKind::Warning }, repair)
     }
 }
 
