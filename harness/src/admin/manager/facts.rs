@@ -105,6 +105,12 @@ impl Survey {
         self.member(id)?.reading()
     }
 
+    /// Whether the first master is known to be linearizable.
+    pub(crate) fn has_views(&mut self) -> bool {
+        let master = self.masters_mut().find(|it| !it.slots.is_empty());
+        master.is_some_and(|it| Reading::take(&mut it.peer).is_ok_and(|it| it.is_linearizable()))
+    }
+
     /// Counts the keys of these slots at each master, in place of earlier counts.
     pub(crate) fn count_keys(&mut self, slots: &[u16]) -> Result<()> {
         self.masters_mut().try_for_each(|master| master.count_keys(slots))

@@ -94,7 +94,7 @@ pub(super) fn remove(
         };
         console.warn(format_args!("{} does not answer, so it {effect}.", absent.address));
     }
-    let is_linearizable = views::has_views(survey);
+    let is_linearizable = survey.has_views();
     if let Some(master) = survey.member(&id).and_then(|it| it.master)
         && let Ok(master) = survey.peer(&master)
     {

@@ -79,7 +79,7 @@ pub(super) fn promote(
         match (master, way) {
             (Some(master), Way::Agreed) => prepare(console, run, &mut survey, id, master, consent)?,
             (Some(_), Way::Force | Way::Takeover) => warn(console, &mut survey, id, way)?,
-            (None, Way::Takeover) if consent != Consent::Last && views::has_views(&mut survey) => {
+            (None, Way::Takeover) if consent != Consent::Last && survey.has_views() => {
                 copies::none_with_more_keys(&survey, id)?;
             }
             // Unless its linearizable shard has stopped, a master refuses the command itself.

@@ -11,7 +11,7 @@ use crate::admin::client::Access;
 use crate::admin::findings::{Finding, Findings, Kind};
 use crate::admin::manager::{AGREEMENT, Console, Member, Move, Survey, copies, jobs, quote, set_of, within};
 use crate::admin::observe::{Checked, LargeKeys};
-use crate::admin::planner::{AcceptedRisks, MoveOptions, PlanFirst};
+use crate::admin::planner::{AcceptedRisks, MoveOptions, PlanFirst, Strategy};
 use crate::admin::readiness::{self, Filling, NextMove};
 use crate::admin::{Error, Result, failed};
 
@@ -37,6 +37,8 @@ enum Scope {
 pub(super) struct Gate {
     scope: Scope,
     stall_time: Duration,
+    /// Whether the options leave the atomic migration open.
+    may_be_atomic: bool,
     accepts_evictions: bool,
     accepted: AcceptedRisks,
     access: Access,
@@ -61,6 +63,7 @@ impl Gate {
         Self {
             scope: if how.plan_first == PlanFirst::Nothing { Scope::HandOver } else { Scope::All },
             stall_time: how.stall_time,
+            may_be_atomic: how.terms().is_ok_and(|it| it.strategy != Strategy::KeyByKey),
             accepts_evictions: how.accept_evictions,
             accepted: how.accepted,
             access: Access { patience: survey.access.patience.min(REPLY_TIMEOUT), ..survey.access.clone() },
@@ -74,8 +77,9 @@ impl Gate {
         }
     }
 
-    /// Makes the checks measure the keys that a plan has left out.
-    pub(super) fn complete(&mut self, checked: &Checked) {
+    /// Takes the shards in which the moves begin, and makes the checks measure the keys that the plan has left out.
+    pub(super) fn after_plan(&mut self, survey: &Survey, checked: &Checked) {
+        self.shards = jobs::all_shards(survey);
         self.large_keys = checked.is_sample.then(|| checked.large_keys.clone());
     }
 
@@ -86,13 +90,13 @@ impl Gate {
 
     /// Waits until no transient obstacle would spoil the plan of these moves. The plan names the others.
     pub(super) fn before_plan(
-        mut self,
+        &mut self,
         console: &mut dyn Console,
         survey: &mut Survey,
         moves: &[Move],
-        may_be_atomic: bool,
     ) -> Result<()> {
         let pairs: BTreeSet<[NodeId; 2]> = moves.iter().map(|it| [it.from, it.to]).collect();
+        let may_be_atomic = self.may_be_atomic;
         // Beside a dead replica the plan takes another way than the hand-over.
         let counts = |reason: &Finding| {
             reason.is_transient() && reason.kind != Kind::Dead && reason.concerns(may_be_atomic)

@@ -15,8 +15,8 @@ use slotproof_model::recipe::{Course, SlotMove};
 use slotproof_model::{NodeId, Slot};
 
 use super::misplaced;
-use super::moves::{step, stopped};
 use super::slots::SlotRepairs;
+use super::told::{step, stopped};
 use crate::admin::manager::{Console, Move, Permit, Survey, accepted, counted, not_explored, set_of};
 use crate::admin::observe::{count_redirections, count_writes};
 use crate::admin::planner::MoveOptions;

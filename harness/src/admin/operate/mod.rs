@@ -33,8 +33,8 @@ mod replace;
 mod run;
 mod slots;
 mod snapshots;
-mod strategy;
 mod tally;
+mod told;
 mod views;
 mod watch;
 

@@ -12,6 +12,7 @@ use super::atomic::Migration;
 use super::gate::Gate;
 use super::kept::{read_back, with_doubts};
 use super::tally::Tally;
+use super::told::{Told, interrupted, left_open};
 use super::{Run, answered, change, found_jobs};
 use crate::admin::audit::check::report;
 use crate::admin::client::Access;
@@ -19,14 +20,13 @@ use crate::admin::findings::{Findings, wait_for_agreement};
 use crate::admin::manager::choose::{self, all_sources, master, number, taken, unknown};
 use crate::admin::manager::shell::quote;
 use crate::admin::manager::{
-    Console, MAX_LISTED_SLOTS, Member, Move, OpenSlot, Progress, Rebalance, Reshard, Survey, accepted,
-    counted, is_doubt, jobs, ranges_text, set_of,
+    Console, MAX_LISTED_SLOTS, Member, Move, OpenSlot, Rebalance, Reshard, Survey, accepted, counted,
+    is_doubt, jobs, ranges_text, set_of,
 };
 use crate::admin::observe::{Checked, Reading};
-use crate::admin::planner::{self, Choice, MoveOptions, MoveTerms, PlanFirst, Strategy};
-use crate::admin::readiness::Needs;
+use crate::admin::planner::{self, Choice, MoveOptions, PlanFirst};
 use crate::admin::reshard::{MoveStep, Operator, has_saved_journals};
-use crate::admin::{Error, Result, failed};
+use crate::admin::{Result, failed};
 use crate::text::list;
 
 /// A guarded move can have one slot in each group. Readiness is asked again after the slots that it has
@@ -120,20 +120,24 @@ fn propose(
     options: &MoveOptions,
     plan: &[Move],
 ) -> Result<String> {
-    show_ranges(console, survey, plan);
-    let choice = plan_and_choose(console, run, survey, plan, options)?;
-    if !accepted(console, options.yes, "Do you want to proceed with the proposed reshard plan (yes/no)? ")? {
-        return Err(failed("the plan was not accepted: nothing was done"));
-    }
-    if let (Some(_), [first, ..]) = (choice.atomic, plan) {
-        let ranges = ranges_text(&set_of(plan.iter().map(|it| it.slot))).replace(['[', ']'], "");
-        console.say(format_args!(
-            "If this run is interrupted, resume it with your login and --accept options and this command: slotproof cluster reshard {} --to {} --ranges {ranges}",
-            quote(&survey.entry),
-            first.to
-        ));
-    }
-    make(console, run, survey, options, plan, choice)
+    let entry = quote(&survey.entry);
+    move_all(console, run, survey, options, plan, |console, choice| {
+        if !accepted(
+            console,
+            options.yes,
+            "Do you want to proceed with the proposed reshard plan (yes/no)? ",
+        )? {
+            return Err(failed("the plan was not accepted: nothing was done"));
+        }
+        if let (Some(_), [first, ..]) = (choice.atomic, plan) {
+            let ranges = ranges_text(&set_of(plan.iter().map(|it| it.slot))).replace(['[', ']'], "");
+            console.say(format_args!(
+                "If this run is interrupted, resume it with your login and --accept options and this command: slotproof cluster reshard {entry} --to {} --ranges {ranges}",
+                first.to
+            ));
+        }
+        Ok(())
+    })
 }
 
 /// `rebalance`: moves slots so that each master has its share.
@@ -171,9 +175,7 @@ pub fn rebalance(
             return Ok("This was a simulation: these slots were not moved.".into());
         }
         let plan = shares.moves();
-        show_ranges(console, &survey, &plan);
-        let choice = plan_and_choose(console, run, &mut survey, &plan, options)?;
-        make(console, run, &mut survey, options, &plan, choice)
+        move_all(console, run, &mut survey, options, &plan, |_, _| Ok(()))
     })
 }
 
@@ -204,43 +206,45 @@ fn show_ranges(console: &mut dyn Console, survey: &Survey, plan: &[Move]) {
     console.say(format_args!("{text}"));
 }
 
-/// Plans the moves, and returns the way in which they are made.
-fn plan_and_choose(
+/// The one way in which slots begin to move: waits until the shards are ready, lets the planner choose the
+/// method, and makes the moves unless `confirm` objects.
+fn move_all(
     console: &mut dyn Console,
     run: &mut Run,
     survey: &mut Survey,
-    plan: &[Move],
     options: &MoveOptions,
-) -> Result<Choice> {
-    answered::resume(console, run, survey, plan, &Gate::new(survey, options))?;
+    plan: &[Move],
+    confirm: impl FnOnce(&mut dyn Console, &Choice) -> Result<()>,
+) -> Result<String> {
+    show_ranges(console, survey, plan);
+    let mut gate = Gate::new(survey, options);
+    answered::resume(console, run, survey, plan, &gate)?;
     run.narrow_to(console, survey, &Vec::from_iter(plan.iter().flat_map(|it| [it.from, it.to])))?;
     for to in BTreeSet::from_iter(plan.iter().map(|it| it.to)) {
         run.require(Goal::Owns(to, set_of(plan.iter().filter(|it| it.to == to).map(|it| it.slot))));
     }
-    let may_be_atomic = options.wanted()? != Strategy::KeyByKey;
-    Gate::new(survey, options).before_plan(console, survey, plan, may_be_atomic)?;
-    survey.require_databases(plan)?;
-    let terms = MoveTerms { strategy: options.possible(console, survey, plan)?, ..options.terms()? };
+    gate.before_plan(console, survey, plan)?;
     if !options.yes {
         run.release();
     }
-    let choice = planner::choose(console, survey, plan, options, terms)?;
-    Needs::of_moves(survey, plan, choice.atomic).require(survey).map(|()| choice)
+    let choice = planner::choose(console, survey, plan, options)?;
+    confirm(console, &choice)?;
+    // The plan and the questions have taken time.
+    answered::resume(console, run, survey, plan, &gate)?;
+    jobs::none_under_way(survey).map_err(|e| e.and_line("No slot was moved").before_first_step())?;
+    gate.after_plan(survey, &choice.checked);
+    make(console, survey, options, plan, choice, gate)
 }
 
 /// Makes the moves in the chosen way.
 fn make(
     console: &mut dyn Console,
-    run: &mut Run,
     survey: &mut Survey,
     options: &MoveOptions,
     plan: &[Move],
     Choice { atomic, checked }: Choice,
+    gate: Gate,
 ) -> Result<String> {
-    // The plan and the questions have taken time.
-    answered::resume(console, run, survey, plan, &Gate::new(survey, options))?;
-    jobs::none_under_way(survey).map_err(|e| e.and_line("No slot was moved").before_first_step())?;
-    let gate = Gate::new(survey, options);
     let masters = BTreeSet::from_iter(plan.iter().flat_map(|it| [it.from, it.to]));
     let evicted = count_evictions(survey, &masters);
     let console: &mut dyn Console = &mut Tally::new(console, survey, plan, &checked);
@@ -282,7 +286,7 @@ fn put_in_order(
     options: &MoveOptions,
     what: &str,
 ) -> Result<Survey> {
-    options.wanted()?;
+    options.terms()?;
     // Any open slot is finished below, and must not belong to a run that is still at work.
     run.begin_with_all(console, &Survey::take(entry, access)?)?;
     let (mut survey, mut found) = wait_for_agreement(entry, access)?;
@@ -385,7 +389,6 @@ fn move_keys(
     checked: Checked,
     mut gate: Gate,
 ) -> Result<()> {
-    gate.complete(&checked);
     gate.before_keys(console, plan)?;
     let mut operator = operator(survey, options)?;
     operator.checked = checked;
@@ -480,141 +483,6 @@ pub(super) fn operator(survey: &Survey, how: &MoveOptions) -> Result<Operator> {
     operator.replace = how.replace;
     operator.accepts_unchecked = how.plan_first == PlanFirst::Nothing;
     Ok(operator)
-}
-
-/// A function that the operator calls after each step of a move.
-type Observe<'a> = &'a mut dyn FnMut(&Move, MoveStep) -> ControlFlow<()>;
-
-/// Does some work on a slot, and reports its steps to the console. If it was stopped, returns the
-/// last step that was done.
-pub(super) fn step(
-    console: &mut dyn Console,
-    survey: &Survey,
-    it: &Move,
-    slots: (usize, usize),
-    work: &mut dyn FnMut(Observe<'_>) -> Result<ControlFlow<()>>,
-) -> Result<Option<MoveStep>> {
-    let mut told = Told::nothing();
-    let is_known = |now: &&Move| survey.member(&now.from).and(survey.member(&now.to)).is_some();
-    let ended = work(&mut |now, step| {
-        told.hear(console, survey, Some(now).filter(is_known).unwrap_or(it), slots, step)
-    })?;
-    Ok(ended.is_break().then_some(told.last))
-}
-
-/// What the console was told about a slot.
-struct Told {
-    /// The number of keys that have moved.
-    keys: usize,
-    /// The number of keys with two equal values that are not reported yet.
-    equal: usize,
-    /// The last step. The operator may be stopped while it waits, so a wait does not count.
-    last: MoveStep,
-}
-
-impl Told {
-    fn nothing() -> Self {
-        Self { keys: 0, equal: 0, last: MoveStep::Waiting }
-    }
-
-    /// Reports a step to the console. `slots` are the number of slots that were done before, and the
-    /// number of all slots.
-    fn hear(
-        &mut self,
-        console: &mut dyn Console,
-        survey: &Survey,
-        it: &Move,
-        slots: (usize, usize),
-        step: MoveStep,
-    ) -> ControlFlow<()> {
-        let (from, to) = (survey.called(&it.from), survey.called(&it.to));
-        match &step {
-            MoveStep::Keys(n) => self.keys += n,
-            MoveStep::Copies(equal, different) => {
-                self.equal += equal;
-                different.iter().for_each(|text| {
-                    console.say(format_args!("Slot {}: {text}.", it.slot));
-                });
-            }
-            MoveStep::NodeAtTarget | MoveStep::Closed if self.equal > 0 => console.detail(format_args!(
-                "Slot {}: {} keys are at {from} and at {to} with equal values; one copy of each stays.",
-                it.slot,
-                std::mem::take(&mut self.equal)
-            )),
-            MoveStep::Ended(address) => console.warn(format_args!(
-                "{address} does not answer. Waiting until its replica has replaced it, or until it runs again."
-            )),
-            _ => {}
-        }
-        if step != MoveStep::Waiting {
-            let done = matches!(step, MoveStep::NodeAtOthers | MoveStep::Closed);
-            let slots = (slots.0 + usize::from(done), slots.1);
-            console.progress(&Progress { slot: it.slot, from: &from, to: &to, keys: self.keys, done, slots });
-            // If the steps are repeated, some keys may have moved before the first one.
-            if step != MoveStep::Importing || self.last == MoveStep::Waiting {
-                self.last = step;
-            }
-        }
-        if console.stopped() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-    }
-}
-
-/// Returns the error of a run that was stopped after this step, which says how to continue.
-pub(super) fn stopped(survey: &Survey, it: &Move, last: &MoveStep, (done, all): (usize, usize)) -> Error {
-    let whole = matches!(last, MoveStep::NodeAtOthers | MoveStep::Closed);
-    interrupted(survey, &state(survey, it, last), (done + usize::from(whole), all))
-}
-
-/// Returns the state of a slot after its last step, as a part of a sentence.
-fn state(survey: &Survey, it: &Move, last: &MoveStep) -> String {
-    let (from, to) = (survey.called(&it.from), survey.called(&it.to));
-    match last {
-        MoveStep::NodeAtOthers | MoveStep::Closed => "no slot is open".to_string(),
-        MoveStep::Waiting => format!("slot {} is as it was", it.slot),
-        MoveStep::Ended(address) => format!("slot {} is not done, and {address} does not answer", it.slot),
-        MoveStep::Importing => format!("slot {} is IMPORTING at {to}, no key has moved", it.slot),
-        MoveStep::Migrating | MoveStep::Keys(_) | MoveStep::Copies(..) => format!(
-            "slot {} is open between {from} and {to}; clients find all its keys, at the source or by ASK",
-            it.slot
-        ),
-        MoveStep::NodeAtTarget => format!("{to} owns slot {}, and {from} must still close it", it.slot),
-        MoveStep::NodeAtSource => {
-            format!("{to} owns slot {}, and the other masters will hear of it by gossip", it.slot)
-        }
-    }
-}
-
-/// Like [`state`], for all slots that were begun and are not done. They have one source and one
-/// target.
-fn left_open(survey: &Survey, plan: &[Move], begun: &BTreeMap<u16, Told>) -> String {
-    let open: Vec<&Move> = plan.iter().filter(|it| begun.contains_key(&it.slot)).collect();
-    let first = match open[..] {
-        [] => return "no slot is open".to_string(),
-        [it] => return state(survey, it, &begun[&it.slot].last),
-        [first, ..] => first,
-    };
-    let slots = ranges_text(&set_of(begun.keys().copied()));
-    let ended = begun.values().find_map(|told| match &told.last {
-        MoveStep::Ended(address) => Some(address),
-        _ => None,
-    });
-    match ended {
-        Some(address) => format!("slots {slots} are not done, and {address} does not answer"),
-        None => format!(
-            "slots {slots} are open between {} and {}; clients find all their keys, at the source or by ASK",
-            survey.called(&first.from),
-            survey.called(&first.to)
-        ),
-    }
-}
-
-/// Returns the error of a stopped run. `state` says which slots are open.
-fn interrupted(survey: &Survey, state: &str, (done, all): (usize, usize)) -> Error {
-    Error::Interrupted(format!(
-        "stopped: {done} of {all} slots are done, {state}.\nTo go on: run slotproof cluster fix {}, or this command again. \
-            It finishes open slots first",
-        survey.entry
-    ))
 }
 
 fn ask_number(console: &mut dyn Console) -> Result<usize> {

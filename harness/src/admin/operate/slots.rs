@@ -11,7 +11,8 @@ use super::FixOptions;
 use super::halfway::Halfway;
 use super::kept::with_doubts;
 use super::misplaced::left;
-use super::moves::{operator, show_warnings, step, stopped};
+use super::moves::{operator, show_warnings};
+use super::told::{step, stopped};
 use crate::admin::findings::Findings;
 use crate::admin::manager::troubles::Holders;
 use crate::admin::manager::{

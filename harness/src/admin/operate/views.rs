@@ -68,15 +68,9 @@ pub(super) fn await_voters(console: &mut dyn Console, survey: &mut Survey, gone:
     }
 }
 
-/// Whether the first master is known to be linearizable.
-pub(super) fn has_views(survey: &mut Survey) -> bool {
-    let master = survey.members.iter_mut().find(|it| it.is_master() && !it.slots.is_empty());
-    master.is_some_and(|it| Reading::take(&mut it.peer).is_ok_and(|it| it.is_linearizable()))
-}
-
 /// Warns if a node joins a linearizable cluster without the setting.
 pub(super) fn warn_of_setting(console: &mut dyn Console, survey: &mut Survey, node: NodeId) -> Result<()> {
-    if has_views(survey) && Reading::take(survey.peer(&node)?)?.lacks_linearizable() {
+    if survey.has_views() && Reading::take(survey.peer(&node)?)?.lacks_linearizable() {
         console.warn(format_args!(
             "{} lacks cluster-linearizable yes. Until it has that, it gets no slots and cannot replace a master.",
             survey.called(&node)

@@ -10,19 +10,81 @@ use super::tried::{Harm, Tried};
 use super::{Faults, Limits, MoveTerms, Report, Strategy, Tool};
 use super::{MoveOptions, PlanFirst, briefing};
 use crate::admin::manager::{Console, Event, Move, Survey, WayOn, accepted};
+use crate::admin::observe::Reading;
+use crate::admin::readiness::Needs;
 use crate::admin::readiness::replacement::Replacement;
-use crate::admin::{Error, Result};
+use crate::admin::{Error, Result, failed, readiness};
 use crate::report::check::limits::Limit;
 
 const USUAL_RISK: &str = "a crash can lose unsaved or unreplicated writes";
 
-/// Returns the way in which the slots are to move. Returns an error if they can lose keys in this way,
-/// or hide them from clients. An operator at a terminal may accept what only happens if something crashes
-/// meanwhile.
+/// Decides whether and how these slots move: by the options, by what the nodes allow, and by the plan.
 ///
 /// # Errors
 /// When the moves are refused, or a node does not answer.
 pub(crate) fn choose(
+    console: &mut dyn Console,
+    survey: &mut Survey,
+    moves: &[Move],
+    how: &MoveOptions,
+) -> Result<Choice> {
+    survey.require_databases(moves)?;
+    let mut terms = how.terms()?;
+    terms.strategy = possible(console, survey, moves, how, terms.strategy)?;
+    let choice = planned(console, survey, moves, how, terms)?;
+    Needs::of_moves(survey, moves, choice.atomic).require(survey).map(|()| choice)
+}
+
+/// Returns the wanted way, without an atomic migration that the nodes would refuse. Fails if that
+/// migration was chosen by hand.
+fn possible(
+    console: &mut dyn Console,
+    survey: &mut Survey,
+    moves: &[Move],
+    how: &MoveOptions,
+    wanted: Strategy,
+) -> Result<Strategy> {
+    if wanted == Strategy::KeyByKey {
+        return Ok(wanted);
+    }
+    let mut doubts = Vec::new();
+    let obstacle = readiness::obstacle_to_jobs(survey, moves, &mut doubts)?;
+    // A plan has these warnings too.
+    if how.plan_first == PlanFirst::Nothing {
+        doubts.iter().for_each(|doubt| console.warn(format_args!("{doubt}.")));
+    }
+    match obstacle {
+        None if wanted == Strategy::Auto && needs_job(survey, moves)? => {
+            console.warn(format_args!(
+                "The guarded move needs +cluster|setslot, so the slots move by atomic migration."
+            ));
+            Ok(Strategy::Atomic)
+        }
+        None => Ok(wanted),
+        Some(why) if wanted == Strategy::Atomic || survey.has_views() => {
+            Err(failed(format!("an atomic migration is not possible: {why}. No slot was moved")))
+        }
+        Some(why) => {
+            console.say(format_args!("The slots move key by key, because {why}."));
+            // A plan finds the obstacle again, and names it as its reason.
+            Ok(if how.plan_first == PlanFirst::Nothing { Strategy::KeyByKey } else { wanted })
+        }
+    }
+}
+
+/// Whether the first source runs Redis or Valkey, and the user has only the rights for a job there.
+fn needs_job(survey: &mut Survey, moves: &[Move]) -> Result<bool> {
+    let Some(first) = moves.first() else { return Ok(false) };
+    let source = survey.peer(&first.from)?;
+    // No slot has this number, so the request changes nothing.
+    Ok(Reading::take_sections(source, &[])?.version().is_some()
+        && source.call(&["CLUSTER", "SETSLOT", "-1", "STABLE"])?.is_denied())
+}
+
+/// Returns the way that the plan takes. Returns an error if the slots can lose keys in this way,
+/// or hide them from clients. An operator at a terminal may accept what only happens if something crashes
+/// meanwhile.
+fn planned(
     console: &mut dyn Console,
     survey: &mut Survey,
     moves: &[Move],

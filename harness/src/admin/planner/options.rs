@@ -77,10 +77,7 @@ impl Default for MoveOptions {
 
 impl MoveOptions {
     /// Returns the way that the options ask for.
-    ///
-    /// # Errors
-    /// When they contradict each other.
-    pub(crate) fn wanted(&self) -> Result<Strategy> {
+    fn wanted(&self) -> Result<Strategy> {
         let Self { timeout_ms, pipeline, replace, .. } = *self;
         let has_timeout = timeout_ms != Self::default().timeout_ms;
         let of_migrate = [
@@ -105,7 +102,7 @@ impl MoveOptions {
     /// Returns what a plan needs to know of these options.
     ///
     /// # Errors
-    /// As `Self::wanted`.
+    /// When they contradict each other.
     pub fn terms(&self) -> Result<MoveTerms> {
         Ok(MoveTerms {
             strategy: self.wanted()?,

@@ -29,7 +29,7 @@ use crate::admin::reshard::Kept;
 use crate::admin::{Result, failed};
 pub(crate) use repairer::{CheckedRepair, Repairer};
 use search::{Found, NEEDED};
-use shell::{Script, redis_cli};
+use shell::{ShellScript, redis_cli};
 
 /// Slots with one kind of trouble, and the commands that repair them.
 #[derive(Clone, Debug, Serialize)]
@@ -233,7 +233,7 @@ fn treatments(survey: &mut Survey, limits: &Limits) -> Result<Vec<Treatment>> {
     {
         let ((checked, _), set) = (repairer.check(slots[0], owner), set_of(slots));
         evicts_nothing(survey, &checked.steps, &set)?;
-        let script = Script::new(survey, &trouble, &checked.steps)?;
+        let script = ShellScript::new(survey, &trouble, &checked.steps)?;
         let Found { states, may_stop, conditions, .. } = checked.proof().cloned().unwrap_or_default();
         all.push(Treatment {
             slots: shown(&set),

@@ -31,14 +31,14 @@ const CLAIM_WINS: &str =
     r#"[ $((${current:?} >= ${source:?} && (${target:?} != source || target == 0))) = 1 ]"#;
 
 /// The steps of one repair, for a shell.
-pub(super) struct Script<'a> {
+pub(super) struct ShellScript<'a> {
     survey: &'a Survey,
     steps: Vec<Step>,
     /// The host and the port that MIGRATE names, for each source and target.
     routes: BTreeMap<(NodeId, NodeId), Route>,
 }
 
-impl<'a> Script<'a> {
+impl<'a> ShellScript<'a> {
     /// Leaves out the steps whose refusal the tool expects in this state, because a script ends at each error.
     ///
     /// # Errors
@@ -63,7 +63,7 @@ impl<'a> Script<'a> {
     pub(super) fn lines(&self, slots: &SlotSet) -> Vec<String> {
         let lines = match self.routes.is_empty() {
             true => self.steps.iter().flat_map(|step| self.for_all(step, slots)).collect(),
-            false => self.for_each(&self.steps, slots),
+            false => self.slot_by_slot(&self.steps, slots),
         };
         enclosed("(", lines, ")")
     }
@@ -76,13 +76,13 @@ impl<'a> Script<'a> {
                 let words = command.text_for_ranges(&bounds.join(" "), &NodeId::to_string);
                 vec![format!("{} cluster {words} || exit", self.at(at))]
             }
-            Step::Send { .. } => self.for_each(&[*step], slots),
+            Step::Send { .. } => self.slot_by_slot(&[*step], slots),
             _ => Vec::new(),
         }
     }
 
     /// Returns the lines that do these steps for one slot after the other.
-    fn for_each(&self, steps: &[Step], slots: &SlotSet) -> Vec<String> {
+    fn slot_by_slot(&self, steps: &[Step], slots: &SlotSet) -> Vec<String> {
         let lines = |slot: &str| Vec::from_iter(steps.iter().flat_map(|step| self.step(step, slot)));
         if let (1, Some(slot)) = (slots.len(), slots.iter().next()) {
             return lines(&slot.to_string());
