@@ -13,7 +13,7 @@ use std::thread;
 
 use crate::support::{LIMIT, PLAN_LIMIT, key_of, operate, slotproof, tool, with_rules_of_redis};
 use slotproof::admin::manager::ranges;
-use slotproof::admin::resp::Connection;
+use slotproof::admin::resp::{Connection, Value};
 use slotproof::lab::client::Client;
 use slotproof::lab::cluster::{Cluster, Node, Program, wait_for};
 use slotproof::lab::proxy::{Pair, Proxy, Unit};
@@ -346,8 +346,7 @@ fn leads(cluster: &Cluster, replica: &str) -> io::Result<()> {
 type Fix = fn(&str) -> io::Result<Output>;
 
 fn plan_fix(entry: &str) -> io::Result<Output> {
-    let words = ["plan", entry, "fix", "--yes", "--accept-misplaced", "--max-time", PLAN_LIMIT];
-    run(&tool().to_string_lossy(), &words, "", LIMIT)
+    plan(entry, &["--yes", "--accept-misplaced", "--max-time", PLAN_LIMIT])
 }
 
 fn redis_cli_fix(entry: &str) -> io::Result<Output> {
@@ -513,6 +512,42 @@ fn a_planned_repair_gives_a_slot_an_owner() -> io::Result<()> {
     let steps = "import, migrate, move 6, B: CLUSTER SETSLOT 42 STABLE, A: CLUSTER SETSLOT 42 NODE B";
     let (out, lost) = repaired(&slotproof(), &Left { steps, ..REPAIRED }, plan_fix, false)?;
     expect(out.status.success() && lost == 0, &out, lost)
+}
+
+/// Returns a cluster in which one of six keys has moved, and the address of its source.
+fn half_moved() -> io::Result<(Cluster, String)> {
+    let (mut cluster, mut written) = (formed(&slotproof(), Start::Masters)?, Written::new());
+    (0..6).try_for_each(|n| write(&cluster.nodes[0], n, "old", &mut written))?;
+    go_on(&mut cluster, "import, migrate, move 1", &mut written)?;
+    let entry = cluster.nodes[0].address();
+    Ok((cluster, entry))
+}
+
+fn plan(entry: &str, options: &[&str]) -> io::Result<Output> {
+    run(&tool().to_string_lossy(), &[&["plan", entry, "fix"], options].concat(), "", LIMIT)
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_plan_gives_a_slot_the_owner_that_cluster_fix_gives_it() -> io::Result<()> {
+    let (cluster, entry) = half_moved()?;
+    let (target, printed) = (&cluster.nodes[1], plan(&entry, &["--max-time", PLAN_LIMIT])?.stdout);
+    let claim = format!("-p {} cluster SETSLOT 42 NODE {}", target.port, target.id()?);
+    assert!(printed.contains(&claim) && !printed.contains("[WARNING]"), "{printed}");
+    cluster_fix(&entry)?.success()?;
+    assert_eq!(target.ask("DBSIZE")?, Value::Int(6));
+    Ok(())
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_repair_that_was_not_explored_is_printed_and_not_sent() -> io::Result<()> {
+    let (cluster, entry) = half_moved()?;
+    let out = plan(&entry, &["--max-time", "1ms", "--yes"])?;
+    assert!(out.stdout.contains("[WARNING] The repair of slot 42"), "{}", out.text());
+    assert!(out.status.code() == Some(2) && out.stderr.contains("It was not sent"), "{}", out.text());
+    assert_eq!(cluster.nodes[0].ask("DBSIZE")?, Value::Int(5));
+    Ok(())
 }
 
 fn cluster_fix(entry: &str) -> io::Result<Output> {

@@ -10,9 +10,8 @@ use super::contents::{Contents, Needs, library_name};
 use super::file::Entry;
 use crate::admin::client::info::{directive, refusal};
 use crate::admin::client::{Access, Peer};
-use crate::admin::manager::Survey;
+use crate::admin::manager::{Survey, bytes};
 use crate::admin::observe::Reading;
-use crate::admin::readiness::bytes;
 use crate::admin::resp::Value;
 use crate::admin::{Result, failed};
 

@@ -43,7 +43,7 @@ pub struct Peer {
     /// The address that the node names as its own, at which other nodes reach it. The operator may
     /// use a different one.
     pub known_as: Option<(String, u16)>,
-    /// Whether a request about its keys would [hang it](super::circle), by its last view.
+    /// Whether a request about its keys would [hang it](super::view), by its last view.
     pub(crate) shows_no_keys: bool,
     pub(crate) origin: Origin,
     access: Access,

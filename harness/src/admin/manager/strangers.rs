@@ -7,10 +7,8 @@ use slotproof_model::NodeId;
 use super::{Console, JOINING, Survey, within};
 use crate::admin::client::Peer;
 use crate::admin::observe::Reading;
+use crate::admin::observe::route::BUS_OFFSET;
 use crate::admin::{Result, failed};
-
-/// By how much the bus port of a node is greater than its port for clients, unless it is configured.
-const BUS_OFFSET: u16 = 10_000;
 
 /// Introduces nodes that do not know each other, and waits until they do.
 pub(crate) fn introduce(console: &mut dyn Console, survey: &mut Survey) -> Result<()> {

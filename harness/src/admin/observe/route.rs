@@ -8,7 +8,7 @@ use crate::admin::resp::Value;
 use crate::admin::{Result, failed};
 
 /// The port of the bus is by default this much above the port that the cluster uses.
-const BUS_OFFSET: u16 = 10_000;
+pub(crate) const BUS_OFFSET: u16 = 10_000;
 
 /// The words with which MIGRATE quotes an error of its target.
 pub(crate) const TARGET_REPLIED: &str = "ERR Target instance replied with error: ";

@@ -21,6 +21,7 @@ use crate::admin::manager::{
 };
 use crate::admin::planner::{CheckedRepair, MoveOptions, PlanFirst, Repairer};
 use crate::admin::reshard::{Gathered, MoveStep, Operator, Transport};
+use crate::admin::resp::info_field;
 use crate::admin::{Result, failed};
 
 /// What no world of a repair has.
@@ -325,9 +326,8 @@ fn tell(
 
 /// Whether all masters that answer serve clients.
 pub(super) fn is_up(survey: &mut Survey) -> Result<bool> {
-    for member in survey.masters_mut() {
-        let info = member.peer.text(&["CLUSTER", "INFO"])?;
-        if !info.lines().any(|l| l.trim() == "cluster_state:ok") {
+    for master in survey.masters_mut() {
+        if info_field(&master.peer.text(&["CLUSTER", "INFO"])?, "cluster_state") != Some("ok") {
             return Ok(false);
         }
     }

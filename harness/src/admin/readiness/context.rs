@@ -9,7 +9,6 @@ use super::keys::Keys;
 use super::nodes::{Node, Nodes};
 use crate::admin::findings::Findings;
 use crate::admin::manager::Survey;
-pub(crate) use crate::admin::manager::bytes;
 
 /// A check that is being made.
 pub(super) struct Check<'a> {

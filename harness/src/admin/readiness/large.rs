@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
-use super::context::{Check, Transfer, bytes, key_name};
+use super::context::{Check, Transfer, key_name};
 use super::nodes::Node;
 use crate::admin::findings::Kind;
-use crate::admin::manager::counted;
+use crate::admin::manager::{bytes, counted};
 
 /// The assumed speed of MIGRATE, in bytes of memory for each millisecond.
 const BYTES_PER_MS: u64 = 50_000;

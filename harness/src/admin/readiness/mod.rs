@@ -25,7 +25,7 @@ mod users;
 mod writes;
 
 pub(crate) use answer::refuse_because;
-pub(crate) use context::{bytes, key_name};
+pub(crate) use context::key_name;
 pub(crate) use keys::{BRIEF, THOROUGH};
 pub(crate) use moves::{NextMove, of_moves, of_next_move, of_pairs};
 pub(crate) use needs::Needs;

@@ -5,13 +5,13 @@
 
 use slotproof_model::NodeId;
 
-use super::context::{Check, Transfer, bytes};
+use super::context::{Check, Transfer};
 use super::keys::{AGAIN, ALL, BRIEF, Budget, Effort, Keys};
 use super::nodes::Node;
 use crate::admin::Result;
 use crate::admin::client::{Peer, short};
 use crate::admin::findings::{Finding, Kind};
-use crate::admin::manager::{Move, Survey, counted};
+use crate::admin::manager::{Move, Survey, bytes, counted};
 use crate::admin::observe::{Memory, Reading};
 
 /// The tables of the target grow too. So this part is added: a tenth.

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use super::context::{Check, bytes};
+use super::context::Check;
 use super::nodes::Node;
 use crate::admin::Result;
 use crate::admin::client::info::{directive, refusal};
 use crate::admin::client::{Access, Peer};
 use crate::admin::findings::Kind;
-use crate::admin::manager::counted;
+use crate::admin::manager::{bytes, counted};
 use crate::admin::observe::Memory;
 use crate::admin::resp::Value;
 

@@ -1,14 +1,14 @@
 //! Executes the steps of a recipe on real nodes, for one slot or for a group of slots.
 
+use slotproof_model::NodeId;
 use slotproof_model::recipe::{Reaction, Refusal, SlotMove, Stage, Step, Wait};
-use slotproof_model::{NodeId, SLOTS, Slot, SlotSet};
 
 use super::ahead::EPOCHS;
 use super::confirm::{RETRY_PAUSE, Retries, lacks_replica};
 use super::setslot::{outcome, words};
 use super::waits::{pause, stopped_if, tell_all};
 use super::{MoveStep, Observer, Operator};
-use crate::admin::manager::Move;
+use crate::admin::manager::{Move, set_of};
 use crate::admin::resp::Value;
 use crate::admin::{Error, Result, failed};
 
@@ -194,7 +194,7 @@ impl Operator {
             // A refusal that is about one slot says nothing about the others.
             Step::Send { at, command, tolerated } if group.len() > 1 => {
                 let tolerated = tolerated.filter(|refusal| *refusal == Refusal::NotMaster);
-                self.master(&at)?.send_for_all(&slots_of(group.iter().map(|it| it.slot)), &command, tolerated)
+                self.master(&at)?.send_for_all(&set_of(group.iter().map(|it| it.slot)), &command, tolerated)
             }
             Step::Send { at, command, tolerated } => {
                 let (master, words) = (self.master(&at)?, words(&command, it.slot));
@@ -264,12 +264,4 @@ fn reported(stage: Stage) -> Option<MoveStep> {
 /// Returns the error for a part of a recipe that the operator cannot execute. It is never skipped.
 pub(super) fn unknown(part: &dyn std::fmt::Debug) -> Error {
     failed(format!("this part of a recipe cannot be executed here: {part:?}"))
-}
-
-pub(super) fn slots_of(all: impl IntoIterator<Item = u16>) -> SlotSet {
-    let mut slots = SlotSet::new(SLOTS);
-    for slot in all {
-        slots.insert(Slot::new(slot));
-    }
-    slots
 }

@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 use slotproof_model::recipe::{SlotMove, Step};
 use slotproof_model::{Flags, NodeId, SavedNode, Slot};
 
-use super::follow::{slots_of, unknown};
+use super::follow::unknown;
 use super::waits::{pause, tell};
 use super::{MoveStep, Observer, Operator};
 use crate::admin::client::Peer;
-use crate::admin::manager::Move;
+use crate::admin::manager::{Move, set_of};
 use crate::admin::observe::Reading;
 use crate::admin::observe::route::TARGET_REPLIED;
 use crate::admin::resp::Value;
@@ -189,7 +189,7 @@ impl Operator {
         let recipe = SlotMove::new(now.from, now.to);
         recipe.introductions().into_iter().try_for_each(|wait| self.wait(it, wait, observer))?;
         let (source, target) = (self.master(&now.from)?.view()?.saved, self.master(&now.to)?.view()?.saved);
-        let wrong = slots_of(recipe.slots_to_correct(&source, &target).into_iter().map(u16::from));
+        let wrong = set_of(recipe.slots_to_correct(&source, &target).into_iter().map(u16::from));
         match recipe.correction() {
             _ if wrong.is_empty() => Ok(()),
             Step::Send { at, command, tolerated } => {

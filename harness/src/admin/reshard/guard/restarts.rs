@@ -8,10 +8,9 @@ use slotproof_model::recipe::restart::may_go_on;
 
 use super::Guard;
 use crate::admin::client::Peer;
-use crate::admin::manager::Move;
+use crate::admin::manager::{Move, set_of};
 use crate::admin::observe::Reading;
 use crate::admin::reshard::Operator;
-use crate::admin::reshard::follow::slots_of;
 use crate::admin::{Result, failed};
 
 /// The process of a master, and what depends on its memory.
@@ -42,7 +41,7 @@ impl Process {
             let range = |(first, last)| {
                 if first == last { format!("[{first}]") } else { format!("[{first}-{last}]") }
             };
-            let ranges = Vec::from_iter(slots_of(slots.iter().copied()).ranges().map(range));
+            let ranges = Vec::from_iter(set_of(slots.iter().copied()).ranges().map(range));
             if !ranges.is_empty() {
                 text += &format!(". {harm}, in slots {}", ranges.join(","));
             }
