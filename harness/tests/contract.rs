@@ -6,10 +6,12 @@ mod harmless;
 use std::ops::ControlFlow;
 use std::{fmt, io};
 
-use slotproof::admin::manager::{Console, Progress, Rebalance, Way, is_doubt};
+use slotproof::admin::Result;
+use slotproof::admin::client::Access;
+use slotproof::admin::manager::{Console, Move, Progress, Rebalance, Way, is_doubt};
 use slotproof::admin::operate::{FixOptions, del_node, failover, fix, move_slots, rebalance};
 use slotproof::admin::planner::{MoveOptions, PlanFirst};
-use slotproof::admin::reshard::{Access, Move, MoveStep, Operator};
+use slotproof::admin::reshard::{MoveStep, Operator};
 use slotproof::admin::resp::Value;
 use slotproof::lab::cluster::{Cluster, Node, Program, wait_for};
 use slotproof::lab::tools::run;
@@ -58,7 +60,7 @@ fn with_replica(program: &Program) -> io::Result<(Cluster, [String; 4])> {
     Ok((cluster, addresses))
 }
 
-fn move_slot(console: &mut dyn Console, slot: u16, to: &str) -> io::Result<()> {
+fn move_slot(console: &mut dyn Console, slot: u16, to: &str) -> Result<()> {
     let options = MoveOptions { plan_first: PlanFirst::Nothing, ..MoveOptions::default() };
     move_slots(console, to, &Access::default(), (&[slot], to), &options)
 }

@@ -7,9 +7,10 @@ use std::io;
 use crate::support::{
     self, Kinds, checked, done, mixed, operate, ours, refused, says, slotproof, started, theirs,
 };
+use slotproof::admin::Error;
+use slotproof::admin::client::Access;
 use slotproof::admin::manager::{Console, Progress};
 use slotproof::admin::operate::{Create, create};
-use slotproof::admin::reshard::Access;
 use slotproof::lab::cluster::{Cluster, Node};
 
 /// A console that stops the work after `steps` steps, and keeps the output.
@@ -47,7 +48,7 @@ fn stop_create(nodes: &[String], replicas: usize, steps: usize) -> io::Result<bo
     match create(&mut console, &wanted, &Access::default()) {
         Ok(()) => Ok(false),
         Err(e) => {
-            assert_eq!(e.kind(), io::ErrorKind::Interrupted, "{e}\n{}", console.said);
+            assert!(matches!(e, Error::Interrupted(_)), "{e}\n{}", console.said);
             assert!(e.to_string().contains("To go on: run this command again"), "{e}");
             Ok(true)
         }

@@ -1,18 +1,18 @@
 //! `slotproof plan`: finds out what a change of a live cluster can lose, before any command is
 //! sent.
 
-use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use slotproof::admin::client::Access;
 use slotproof::admin::manager::{Reshard, is_doubt};
-use slotproof::admin::operate::{FixOptions, carry_out};
+use slotproof::admin::operate::{self, FixOptions};
 use slotproof::admin::planner::{
-    Answer, By, Change, Faults, Limits, MoveTerms, Repair, SavedCluster, Server, Strategy, Tool, plan_repair,
-    report_replacement, report_slots, report_with,
+    Answer, Change, Faults, Limits, MoveOptions, MoveTerms, Repair, SavedCluster, Server, Strategy, Tool,
+    plan_repair, report_replacement, report_slots, report_with,
 };
-use slotproof::admin::reshard::Access;
+use slotproof::admin::{Error, Result};
 use slotproof::report::check::limits;
 
 use super::changes::{Discarding, Fixing, Promotion, Rebalancing, Resharding, Role};
@@ -140,8 +140,8 @@ enum What {
         #[command(flatten)]
         how: Replacing,
     },
-    /// Find the shortest list of commands that repairs the cluster without losing a key.
-    #[command(mut_arg("yes", |it| it.help("Send the commands, unless another option of `cluster fix` is given")))]
+    /// Print the commands with which `cluster fix` would repair the cluster, and what a search says about them.
+    #[command(mut_arg("yes", |it| it.help("Run `cluster fix`, unless another of its options is given")))]
     Fix {
         /// One node of the cluster, or all nodes, as for `slotproof cluster fix`.
         #[arg(value_name = "HOST:PORT")]
@@ -167,7 +167,7 @@ struct At {
 
 impl Plan {
     /// Returns the node that is asked first, and the node that joins or leaves. Each may be empty.
-    fn nodes(&self) -> io::Result<(String, &str)> {
+    fn nodes(&self) -> Result<(String, &str)> {
         let (at, node) = match &self.what {
             What::Reshard { at, .. } | What::Rebalance { at, .. } | What::Failover { at, .. } => {
                 (&at.at[..], "")
@@ -181,14 +181,14 @@ impl Plan {
         };
         match (&self.entry, at) {
             (Some(entry), [other, ..]) => {
-                Err(io::Error::other(format!("name one node to ask, not {entry} and {other}")))
+                Err(Error::Failed(format!("name one node to ask, not {entry} and {other}")))
             }
             (entry, _) => Ok((entry.clone().unwrap_or_else(|| at.join(":")), node)),
         }
     }
 
     /// Returns the limits and the way of the plan, which the options of the planned command can set too.
-    fn limits(&self) -> io::Result<(Limits, MoveTerms)> {
+    fn limits(&self) -> Result<(Limits, MoveTerms)> {
         let (time, terms) = match &self.what {
             What::Reshard { how: Resharding { plan, moves, .. }, .. }
             | What::Rebalance { how: Rebalancing { plan, moves, .. }, .. } => {
@@ -203,15 +203,14 @@ impl Plan {
         };
         let time = if is_given("plan_time") && !is_given("max_time") { time } else { self.max_time };
         let faults = Faults { crashes: self.crashes, power_failures: self.power_failures, cuts: self.cuts };
-        let by = if self.by == Tool::Slotproof { By::Slotproof } else { By::RedisCli };
-        Ok((Limits { faults, by, time }, terms))
+        Ok((Limits { faults, by: self.by, time }, terms))
     }
 
     /// Returns the cluster of `--file`, if that is given.
-    fn saved(&self, entry: &str) -> io::Result<Option<SavedCluster>> {
+    fn saved(&self, entry: &str) -> Result<Option<SavedCluster>> {
         let Some(views) = self.files.read(entry)? else {
             let mistake =
-                || io::Error::other("--server is only for saved views: live nodes name their programs");
+                || Error::Failed("--server is only for saved views: live nodes name their programs".into());
             return if self.server.is_some() { Err(mistake()) } else { Ok(None) };
         };
         let mut saved = SavedCluster::default();
@@ -244,7 +243,7 @@ pub(crate) fn run(args: &Plan) -> Exit {
     }
 }
 
-fn work(args: &Plan) -> io::Result<Exit> {
+fn work(args: &Plan) -> Result<Exit> {
     let ((entry, node), (limits, terms)) = (args.nodes()?, args.limits()?);
     let (saved, access) = (args.saved(&entry)?, args.login.access(PATIENCE)?);
     if is_given("discard_last_copy") {
@@ -256,19 +255,20 @@ fn work(args: &Plan) -> io::Result<Exit> {
     };
     let report = match &args.what {
         What::Fix { .. } | What::Replace { .. } if saved.is_some() => {
-            Err(io::Error::other("saved views do not show the keys: plan this on the live cluster"))
+            Err(Error::Failed("saved views do not show the keys: plan this on the live cluster".into()))
         }
         What::Fix { at, how } => {
-            let (mut options, moves) = how.options();
+            let (mut options, mut moves) = how.options();
+            moves.plan_time = limits.time;
             options.other_nodes = first_and_others(at).1;
-            return fix(args, &entry, &options, &access, &limits, moves.yes);
+            return fix(args, &entry, options, &access, &limits, &moves);
         }
         What::Replace { .. } => report_replacement(&entry, node, &access, &limits),
         What::Reshard { how, .. } => match (how.named_slots(), &saved) {
             (Some(slots), Some(saved)) => saved.report_slots(slots, &limits, args.by, terms.strategy),
             (Some(slots), None) => report_slots(&entry, &access, slots, &limits, args.by, terms),
             _ if how.from.is_none() || how.to.is_none() => {
-                Err(io::Error::other("a plan asks no questions: give --to, and --from or --ranges"))
+                Err(Error::Failed("a plan asks no questions: give --to, and --from or --ranges".into()))
             }
             _ => planned(Change::Reshard(Reshard { slots: how.slots.or(Some(1)), ..how.wanted() })),
         },
@@ -287,7 +287,7 @@ fn work(args: &Plan) -> io::Result<Exit> {
 }
 
 /// Prints a report, and returns the exit status for it.
-fn show(args: &Plan, planned: &Planned<'_>) -> io::Result<Exit> {
+fn show(args: &Plan, planned: &Planned<'_>) -> Result<Exit> {
     let report = planned.report;
     if let Some(dir) = &args.worlds {
         write_worlds(dir, &report.answer)?;
@@ -296,7 +296,7 @@ fn show(args: &Plan, planned: &Planned<'_>) -> io::Result<Exit> {
         }
     }
     if args.json {
-        out::line(serde_json::to_string_pretty(report)?);
+        out::line(serde_json::to_string_pretty(report).map_err(std::io::Error::from)?);
     } else if args.verbose {
         out::line(report);
     } else {
@@ -309,23 +309,30 @@ fn show(args: &Plan, planned: &Planned<'_>) -> io::Result<Exit> {
     })
 }
 
-/// Prints the repair, or carries it out.
+/// Prints the repair. With `--yes`, it then runs `cluster fix`.
 fn fix(
     args: &Plan,
     entry: &str,
-    options: &FixOptions,
+    mut options: FixOptions,
     access: &Access,
     limits: &Limits,
-    yes: bool,
-) -> io::Result<Exit> {
-    let others = &options.other_nodes;
+    how: &MoveOptions,
+) -> Result<Exit> {
+    let (others, yes) = (&options.other_nodes, how.yes);
     let given = Vec::from_iter(OF_FIX.into_iter().filter(|(id, _)| is_given(id)));
-    // The planned commands could do the opposite of such an option, so they are not sent then.
+    let repair = plan_repair(entry, others, access, limits);
+    // Such an option could make `fix` do the opposite of the planned commands, so it does not run then.
     if yes && given.is_empty() {
-        carry_out(&mut Terminal::new()?, entry, access, options, limits, true)?;
+        match repair {
+            Ok(repair) if !repair.is_healthy() => out::line(repair),
+            // Nothing can be planned before `fix` has let such a node in.
+            Err(Error::StaysOut(..)) if !others.is_empty() => {}
+            planned => drop(planned?),
+        }
+        (options.search_multiple_owners, options.only_explored) = (true, true);
+        operate::fix(&mut Terminal::new()?, entry, access, &options, how)?;
         return Ok(Exit::Success);
     }
-    let repair = plan_repair(entry, others, access, limits);
     let is_needed = !repair.as_ref().is_ok_and(Repair::is_healthy);
     let mut last =
         Vec::from_iter(yes.then(|| "Nothing was sent: only cluster fix applies these options.".to_string()));
@@ -348,9 +355,9 @@ fn fix(
         }
         _ => last.push(next::line("", "cluster", &words, &[])),
     }
-    let repair = repair.map_err(|e| io::Error::other([&[e.to_string()], &last[..]].concat().join("\n")))?;
+    let repair = repair.map_err(|e| Error::Failed([&[e.to_string()], &last[..]].concat().join("\n")))?;
     if args.json {
-        out::line(serde_json::to_string_pretty(&repair)?);
+        out::line(serde_json::to_string_pretty(&repair).map_err(std::io::Error::from)?);
         last.iter().filter(|_| !given.is_empty()).for_each(out::aside);
     } else {
         out::line(&repair);
@@ -359,7 +366,7 @@ fn fix(
     Ok(if repair.is_healthy() { Exit::Success } else { Exit::Failure })
 }
 
-fn write_worlds(dir: &std::path::Path, answer: &Answer) -> io::Result<()> {
+fn write_worlds(dir: &std::path::Path, answer: &Answer) -> Result<()> {
     std::fs::create_dir_all(dir)?;
     for (n, tried) in (1..).zip(answer.trials.iter().filter(|tried| !tried.scenario.is_empty())) {
         let fault = if tried.fault.is_empty() { "no fault" } else { &tried.fault };

@@ -2,9 +2,9 @@
 
 use std::{fmt, io};
 
+use slotproof::admin::client::Access;
 use slotproof::admin::manager::{Console, Progress, Way};
 use slotproof::admin::operate::failover;
-use slotproof::admin::reshard::Access;
 use slotproof::lab::cluster::{Cluster, Node, Program, wait_for};
 use slotproof::lab::tools::run;
 
@@ -124,7 +124,7 @@ fn nothing_waits(program: &Program) -> io::Result<()> {
     let cluster = there_and_back(program)?;
     assert!(!verdict(&cluster)?.contains(CONDITION));
     let entry = cluster.nodes[REPLICA].address();
-    failover(&mut Impatient, &entry, Way::Agreed, &Access::default(), &Default::default())
+    Ok(failover(&mut Impatient, &entry, Way::Agreed, &Access::default(), &Default::default())?)
 }
 
 #[test]

@@ -3,7 +3,9 @@
 use std::io;
 use std::ops::ControlFlow;
 
-use slotproof::admin::reshard::{Access, Move, MoveStep, Operator};
+use slotproof::admin::client::Access;
+use slotproof::admin::manager::Move;
+use slotproof::admin::reshard::{MoveStep, Operator};
 use slotproof::lab::cluster::{Cluster, Node, Program};
 use slotproof::lab::tools::run;
 
@@ -48,7 +50,7 @@ fn move_and_replace(stage: &mut Stage, has_gap: bool) -> io::Result<()> {
     };
     operator.bring(&[2, 1], None, to, &mut observer)?;
     // In the same call, this slot would move in one group with the second.
-    operator.bring(&[0], None, successor, &mut observer).map(drop)
+    Ok(operator.bring(&[0], None, successor, &mut observer).map(drop)?)
 }
 
 #[test]

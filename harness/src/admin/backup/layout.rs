@@ -5,14 +5,15 @@
 //! statistics of RESTORE-ASKING.
 
 use std::collections::BTreeMap;
-use std::io;
 
 use slotproof_model::{NodeId, SlotSet};
 
+use crate::admin::client::Access;
+use crate::admin::findings::{Kind, wait_for_agreement};
 use crate::admin::manager::shell::quote;
-use crate::admin::manager::{Survey, failed, jobs, wait_for_agreement};
+use crate::admin::manager::{Survey, jobs};
 use crate::admin::observe::Reading;
-use crate::admin::reshard::Access;
+use crate::admin::{Result, failed};
 
 /// The masters that own slots.
 pub(super) struct Layout(BTreeMap<NodeId, Owner>);
@@ -25,20 +26,19 @@ struct Owner {
 
 impl Layout {
     /// Surveys a cluster in which each slot has one owner, and none is moving.
-    pub(super) fn at_rest(entry: &str, access: &Access) -> io::Result<(Survey, Self)> {
-        let (mut survey, health) = wait_for_agreement(entry, access)?;
+    pub(super) fn at_rest(entry: &str, access: &Access) -> Result<(Survey, Self)> {
+        let (mut survey, found) = wait_for_agreement(entry, access)?;
         if let Some(absent) = survey.missed().next() {
             return Err(failed(format!("a master does not answer: {}", absent.why)));
         }
         let entry = quote(entry);
-        if let Some(open) = health.open.first() {
+        if let Some(slot) = found.of(Kind::OpenSlot).find_map(|it| it.slot) {
             return Err(failed(format!(
-                "slot {} is being moved. Wait for the end of the move, or finish it: slotproof cluster fix {entry}",
-                open.slot
+                "slot {slot} is being moved. Wait for the end of the move, or finish it: slotproof cluster fix {entry}"
             )));
         }
         jobs::certainly_none(&mut survey)?;
-        if !health.is_good() {
+        if !found.is_good() {
             return Err(failed(format!(
                 "the nodes do not agree on one owner for each slot. slotproof cluster check {entry} shows why. \
                  New nodes need slotproof cluster create first"
@@ -55,7 +55,7 @@ impl Layout {
     }
 
     /// Returns an error if the cluster of the first survey has changed.
-    pub(super) fn is_unchanged(&self, first: &Survey) -> io::Result<()> {
+    pub(super) fn is_unchanged(&self, first: &Survey) -> Result<()> {
         let (_, now) = Self::at_rest(&first.entry, &first.access)?;
         for (id, before) in &self.0 {
             let change = match now.0.get(id) {

@@ -1,24 +1,22 @@
-//! Surveys a cluster, and reports its state in the words of `redis-cli --cluster`. The commands that
-//! change it are in [`operate`](super::operate).
+//! Surveys a cluster, and holds what its nodes have reported. The commands that change it are in
+//! [`operate`](super::operate).
 //!
 //! Nodes may run Slotproof or Redis, and are not trusted: an invalid reply becomes an error that
-//! names the node. This module moves no keys itself: [`Operator`](crate::admin::reshard::Operator) does.
+//! names the node.
 
 pub(crate) mod candidate;
 pub(crate) mod choose;
 pub(crate) mod copies;
 mod event;
+pub(crate) mod facts;
 mod failover;
-pub(crate) mod followers;
 pub(crate) mod forgotten;
-pub(crate) mod health;
 pub(crate) mod hidden;
 pub(crate) mod jobs;
 pub(crate) mod layout;
 pub(crate) mod locked_out;
 pub(crate) mod masterless;
 mod members;
-pub(crate) mod misplaced;
 pub(crate) mod moved;
 mod newcomer;
 pub(crate) mod old_votes;
@@ -26,10 +24,7 @@ pub(crate) mod outside;
 pub(crate) mod parallel;
 pub(crate) mod placement;
 mod plan;
-mod refusal;
 pub(crate) mod removal;
-pub(crate) mod replacement;
-pub(crate) mod replicas;
 mod reunion;
 pub(crate) mod roster;
 mod saved;
@@ -44,27 +39,23 @@ use std::fmt;
 use std::io;
 use std::time::{Duration, Instant};
 
-pub(crate) use crate::admin::reshard::{info, limits};
+use crate::admin::Result;
 
+pub use crate::admin::error::{WayOn, is_doubt};
 pub use choose::{Rebalance, Reshard};
 pub use event::{Event, EventKind, EventNode};
 pub use failover::Way;
 pub(crate) use failover::obstacle;
-pub(crate) use health::Health;
-pub(crate) use health::wait_for_agreement;
-pub use health::{OpenSlot, check, info};
 pub use members::{Add, NodeFilter, call};
 pub(crate) use newcomer::{Newcomer, left_unfinished};
-pub use plan::Transfer;
-pub(crate) use refusal::before_first_slot;
-pub(crate) use refusal::doubt;
-pub use refusal::{WayOn, is_doubt};
+pub use plan::{Move, Transfer, ranges};
 pub use saved::SavedViews;
 pub(crate) use saved::unnamed_node;
 pub use shell::quote;
 pub(crate) use strangers::{bus_port, introduce, meet};
 pub use survey::{Absent, Member, Seen, Survey};
-pub(crate) use survey::{enter, ranges_text, set_of};
+pub(crate) use survey::{is_address, ranges_text, set_of};
+pub(crate) use troubles::OpenSlot;
 pub use work::Work;
 pub(crate) use work::{bytes, duration};
 
@@ -164,7 +155,7 @@ pub struct JobProgress<'a> {
 }
 
 /// Asks a question that must be answered with yes. Does not ask if `yes` is set.
-pub(crate) fn accepted(console: &mut dyn Console, yes: bool, question: &str) -> io::Result<bool> {
+pub(crate) fn accepted(console: &mut dyn Console, yes: bool, question: &str) -> Result<bool> {
     Ok(yes || console.ask(question)?.trim().eq_ignore_ascii_case("yes"))
 }
 
@@ -179,7 +170,7 @@ pub(crate) struct Permit {
 
 impl Permit {
     /// Whether the loss is accepted: by the answer to a question that names it, or else by its option.
-    pub(crate) fn is_granted(self, console: &mut dyn Console, question: &str) -> io::Result<bool> {
+    pub(crate) fn is_granted(self, console: &mut dyn Console, question: &str) -> Result<bool> {
         if self.yes { Ok(self.has_option) } else { accepted(console, false, question) }
     }
 }
@@ -194,14 +185,9 @@ pub(crate) fn counted(n: usize, thing: &str) -> String {
     format!("{n} {thing}{}", if n == 1 { "" } else { "s" })
 }
 
-/// Returns an error with this message.
-pub(crate) fn failed(text: impl Into<String>) -> io::Error {
-    io::Error::other(text.into())
-}
-
 /// Checks a condition again and again until it is true. Returns false if that takes longer than
 /// `limit`.
-pub(crate) fn within(limit: Duration, mut so: impl FnMut() -> io::Result<bool>) -> io::Result<bool> {
+pub(crate) fn within(limit: Duration, mut so: impl FnMut() -> Result<bool>) -> Result<bool> {
     let until = Instant::now() + limit;
     loop {
         if so()? {

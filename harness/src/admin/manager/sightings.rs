@@ -1,7 +1,6 @@
 //! Turns the readings of nodes into the sightings that the model judges.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::sync::Arc;
 
 use slotproof_model::NodeId;
@@ -10,9 +9,10 @@ use slotproof_model::recipe::sighting::{Sighting, Sightings, is_ahead_of_master}
 
 use super::parallel::side_by_side;
 use super::survey::Pool;
-use super::{Member, Survey, enter, old_votes, set_of};
+use super::{Member, Survey, old_votes, set_of};
+use crate::admin::Error;
+use crate::admin::client::{Access, Peer};
 use crate::admin::observe::Reading;
-use crate::admin::reshard::Access;
 
 /// A replica that has received fewer bytes has only had the newlines that precede a full copy.
 const SMALLEST_DUMP: u64 = 100;
@@ -26,10 +26,10 @@ pub(crate) fn take(nodes: &Addresses, access: &Access) -> Sightings {
     let access = access.clone();
     let pool = Pool::default();
     let answers = side_by_side(nodes.values().cloned().collect(), limit, move |address: String| {
-        let mut member = Member::read(enter(&address, &access)?, &pool)?;
+        let mut member = Member::read(Peer::at(&address, &access)?, &pool)?;
         let reading = Reading::take(&mut member.peer)?;
         let is_durable = reading.is_durable(&mut member.peer)?;
-        io::Result::Ok((member.id, (member, reading, is_durable)))
+        Ok::<_, Error>((member.id, (member, reading, is_durable)))
     });
     let answers = answers.into_iter().flatten().flatten();
     let answers = BTreeMap::from_iter(answers.filter(|(id, _)| nodes.contains_key(id)));
@@ -51,7 +51,7 @@ pub(crate) fn describe(member: &Member, reading: &Reading, master: Option<&Readi
         it.holding.keys = Some(0);
     }
     it.slots = member.slots.clone();
-    it.open = set_of(member.migrating.keys().chain(member.importing.keys()).copied());
+    it.open = set_of(member.marks());
     it.view = member.view.iter().map(|seen| (seen.id, Arc::clone(&seen.slots))).collect();
     it.run_id = reading.field("run_id").map(String::from);
     it.uptime_s = reading.number("uptime_in_seconds");

@@ -6,18 +6,19 @@
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
-use std::io;
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use slotproof_model::NodeId;
 
+use crate::admin::client::{Access, Peer};
+use crate::admin::manager::Console;
 use crate::admin::manager::sightings::Addresses;
-use crate::admin::manager::{Console, enter, failed};
 use crate::admin::observe::Reading;
-use crate::admin::reshard::{Access, BARRIER_CHANNEL, Peer};
+use crate::admin::reshard::BARRIER_CHANNEL;
 use crate::admin::resp::Value;
+use crate::admin::{Result, failed};
 
 const CHANNEL: &str = "slotproof:claim";
 /// How long a run waits for another one.
@@ -39,7 +40,7 @@ impl Claim {
         console: &mut dyn Console,
         nodes: &Addresses,
         access: &Access,
-    ) -> io::Result<bool> {
+    ) -> Result<bool> {
         let new = Vec::from_iter(nodes.iter().filter(|(id, _)| !self.0.contains_key(id)));
         let deadline = Instant::now() + WAIT_LIMIT;
         let mut has_waited = false;
@@ -85,7 +86,7 @@ fn attempt<'a>(
     addresses: impl Iterator<Item = &'a String>,
     access: &Access,
     had_rival: bool,
-) -> io::Result<Result<Vec<Option<Subscription>>, String>> {
+) -> Result<Result<Vec<Option<Subscription>>, String>> {
     let mut held = Vec::new();
     for address in addresses {
         match Subscription::counted(address, access).or_else(|_| Subscription::counted(address, access))? {
@@ -113,7 +114,7 @@ struct Subscription {
 impl Subscription {
     /// Subscribes, and counts the subscribers. Returns `None` without the permissions. Users who
     /// have only those of a guarded move exclude each other on its channel.
-    fn counted(address: &str, access: &Access) -> io::Result<Option<(Self, i64)>> {
+    fn counted(address: &str, access: &Access) -> Result<Option<(Self, i64)>> {
         for channel in [CHANNEL, BARRIER_CHANNEL] {
             if let Some(subscription) = Self::open(address, channel, access)?
                 && let Some(count) = subscribers(address, channel, access)?
@@ -124,15 +125,15 @@ impl Subscription {
         Ok(None)
     }
 
-    fn open(address: &str, channel: &'static str, access: &Access) -> io::Result<Option<Self>> {
-        let mut it = Self { peer: enter(address, access)?, channel };
+    fn open(address: &str, channel: &'static str, access: &Access) -> Result<Option<Self>> {
+        let mut it = Self { peer: Peer::at(address, access)?, channel };
         // Unlike CLIENT SETNAME, this needs no permission.
         it.peer.call(&["HELLO", "2", "SETNAME", &format!("slotproof-pid-{}", std::process::id())])?;
         Ok(it.renew()?.then_some(it))
     }
 
     /// Subscribes, and skips the messages that have come. Returns whether the node accepts it.
-    fn renew(&mut self) -> io::Result<bool> {
+    fn renew(&mut self) -> Result<bool> {
         let mut reply = self.peer.call(&["SUBSCRIBE", self.channel])?;
         loop {
             let Value::Array(words) = reply else { return Ok(false) };
@@ -144,7 +145,7 @@ impl Subscription {
     }
 
     /// Keeps the subscription until the result is dropped.
-    fn keep(mut self, access: Access) -> io::Result<Sender<()>> {
+    fn keep(mut self, access: Access) -> Result<Sender<()>> {
         let (keeper, released) = mpsc::channel();
         thread::Builder::new().spawn(move || {
             while released.recv_timeout(RENEWAL) == Err(RecvTimeoutError::Timeout) {
@@ -160,8 +161,8 @@ impl Subscription {
 }
 
 /// Counts the subscribers of a channel at one node, if the user may.
-fn subscribers(address: &str, channel: &str, access: &Access) -> io::Result<Option<i64>> {
-    let mut peer = enter(address, access)?;
+fn subscribers(address: &str, channel: &str, access: &Access) -> Result<Option<i64>> {
+    let mut peer = Peer::at(address, access)?;
     let count = match peer.call(&["PUBSUB", "NUMSUB", channel])? {
         Value::Array(mut pair) => pair.pop(),
         // PUBLISH also counts the clients that subscribe to a pattern.

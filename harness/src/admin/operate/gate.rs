@@ -2,18 +2,18 @@
 //! that can end by themselves, and stops the change at any other obstacle or missing answer.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::time::{Duration, Instant};
 
 use slotproof_model::{NodeId, Slot};
 
 use super::owners::node_timeout;
-use crate::admin::manager::{
-    AGREEMENT, Console, Member, Survey, WayOn, copies, failed, jobs, quote, set_of, within,
-};
-use crate::admin::planner::{AcceptedRisks, MoveOptions, PlanFirst};
-use crate::admin::readiness::{self, Filling, Lack, NextMove, Readiness, Reason};
-use crate::admin::reshard::{Access, Checked, LargeKeys, Move};
+use crate::admin::client::Access;
+use crate::admin::findings::{Finding, Findings, Kind};
+use crate::admin::manager::{AGREEMENT, Console, Member, Move, Survey, copies, jobs, quote, set_of, within};
+use crate::admin::observe::{Checked, LargeKeys};
+use crate::admin::planner::{AcceptedRisks, MoveOptions, PlanFirst, Strategy};
+use crate::admin::readiness::{self, Filling, NextMove};
+use crate::admin::{Error, Result, failed};
 
 /// The time limit for one reply. A node that stands still is asked again, so this can be short.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
@@ -37,6 +37,8 @@ enum Scope {
 pub(super) struct Gate {
     scope: Scope,
     stall_time: Duration,
+    /// Whether the options leave the atomic migration open.
+    may_be_atomic: bool,
     accepts_evictions: bool,
     accepted: AcceptedRisks,
     access: Access,
@@ -61,6 +63,7 @@ impl Gate {
         Self {
             scope: if how.plan_first == PlanFirst::Nothing { Scope::HandOver } else { Scope::All },
             stall_time: how.stall_time,
+            may_be_atomic: how.terms().is_ok_and(|it| it.strategy != Strategy::KeyByKey),
             accepts_evictions: how.accept_evictions,
             accepted: how.accepted,
             access: Access { patience: survey.access.patience.min(REPLY_TIMEOUT), ..survey.access.clone() },
@@ -74,8 +77,9 @@ impl Gate {
         }
     }
 
-    /// Makes the checks measure the keys that a plan has left out.
-    pub(super) fn complete(&mut self, checked: &Checked) {
+    /// Takes the shards in which the moves begin, and makes the checks measure the keys that the plan has left out.
+    pub(super) fn after_plan(&mut self, survey: &Survey, checked: &Checked) {
+        self.shards = jobs::all_shards(survey);
         self.large_keys = checked.is_sample.then(|| checked.large_keys.clone());
     }
 
@@ -86,20 +90,20 @@ impl Gate {
 
     /// Waits until no transient obstacle would spoil the plan of these moves. The plan names the others.
     pub(super) fn before_plan(
-        mut self,
+        &mut self,
         console: &mut dyn Console,
         survey: &mut Survey,
         moves: &[Move],
-        may_be_atomic: bool,
-    ) -> io::Result<()> {
+    ) -> Result<()> {
         let pairs: BTreeSet<[NodeId; 2]> = moves.iter().map(|it| [it.from, it.to]).collect();
+        let may_be_atomic = self.may_be_atomic;
         // Beside a dead replica the plan takes another way than the hand-over.
-        let counts = |reason: &Reason| {
-            reason.is_transient() && reason.lack != Lack::Dead && reason.concerns(may_be_atomic)
+        let counts = |reason: &Finding| {
+            reason.is_transient() && reason.kind != Kind::Dead && reason.concerns(may_be_atomic)
         };
-        if self.scope == Scope::All && readiness::of_pairs(survey, &pairs).reasons.iter().any(counts) {
+        if self.scope == Scope::All && readiness::of_pairs(survey, &pairs).all.iter().any(counts) {
             self.pass(console, "No slot was moved", &counts, &mut |now| Ok(readiness::of_pairs(now, &pairs)))
-                .map_err(|e| WayOn::Repeat.after(&e))?;
+                .map_err(Error::before_first_step)?;
             *survey = survey.again()?;
         }
         Ok(())
@@ -112,7 +116,7 @@ impl Gate {
         survey: &mut Survey,
         pair: [NodeId; 2],
         slots: &[u16],
-    ) -> io::Result<bool> {
+    ) -> Result<bool> {
         if self.scope == Scope::HandOver {
             let readings = jobs::readings(survey, &pair);
             if pair.iter().filter_map(|id| readings.get(id)).any(|master| !master.is_slotproof()) {
@@ -125,7 +129,7 @@ impl Gate {
     }
 
     /// Checks the next slots of a move key by key. `rest` has the moves that have not begun.
-    pub(super) fn before_keys(&mut self, console: &mut dyn Console, rest: &[Move]) -> io::Result<()> {
+    pub(super) fn before_keys(&mut self, console: &mut dyn Console, rest: &[Move]) -> Result<()> {
         let Some(first) = rest.first().filter(|_| self.scope != Scope::HandOver) else { return Ok(()) };
         let pair = [first.from, first.to];
         let slots: Vec<u16> =
@@ -134,24 +138,20 @@ impl Gate {
     }
 
     /// Measures the target's shard after a batch of keys. Returns an error if the next batch may not fit.
-    pub(super) fn after_batch(&mut self) -> io::Result<()> {
+    pub(super) fn after_batch(&mut self) -> Result<()> {
         let full = self.survey.as_mut().and_then(|survey| self.filling.measure(survey));
         full.map_or(Ok(()), |reason| Err(failed(format!("the move was stopped, because {reason}"))))
     }
 
     /// Returns an error if the keys of the last job did not fit into its target.
-    pub(super) fn after_job(&self, survey: &mut Survey) -> io::Result<()> {
+    pub(super) fn after_job(&self, survey: &mut Survey) -> Result<()> {
         self.filling
             .overflow(survey)
             .map_or(Ok(()), |why| Err(failed(format!("the slots have moved, but {why}"))))
     }
 
     /// Checks the new node of a replacement, which has the data of `source` by now.
-    pub(super) fn before_replacement(
-        &mut self,
-        console: &mut dyn Console,
-        nodes: [NodeId; 3],
-    ) -> io::Result<()> {
+    pub(super) fn before_replacement(&mut self, console: &mut dyn Console, nodes: [NodeId; 3]) -> Result<()> {
         if self.scope == Scope::HandOver {
             return Ok(());
         }
@@ -165,7 +165,7 @@ impl Gate {
         pair: [NodeId; 2],
         slots: &[u16],
         is_atomic: bool,
-    ) -> io::Result<bool> {
+    ) -> Result<bool> {
         let is_first = self.pair.replace(pair) != Some(pair);
         if is_first {
             self.survey = None;
@@ -175,7 +175,7 @@ impl Gate {
         let (scope, mut filling) = (self.scope, Filling::default());
         let accepts_evictions = self.accepts_evictions;
         let (large_keys, mut cleared) = (self.large_keys.clone(), 0);
-        let counts = |reason: &Reason| match scope {
+        let counts = |reason: &Finding| match scope {
             _ if accepts_evictions && reason.is_eviction() => false,
             Scope::All => reason.concerns(is_atomic),
             Scope::Lasting => !reason.is_transient(),
@@ -191,7 +191,7 @@ impl Gate {
                 .member(&pair[1])
                 .is_some_and(|target| slots.iter().all(|slot| target.slots.contains(Slot::new(*slot))))
             {
-                return Ok(Readiness::default());
+                return Ok(Findings::default());
             }
             if scope == Scope::HandOver {
                 return Ok(readiness::of_pairs(now, &[pair].into()));
@@ -213,48 +213,48 @@ impl Gate {
         &mut self,
         console: &mut dyn Console,
         outcome: &str,
-        counts: &dyn Fn(&Reason) -> bool,
-        ask: &mut dyn FnMut(&mut Survey) -> io::Result<Readiness>,
-    ) -> io::Result<bool> {
+        counts: &dyn Fn(&Finding) -> bool,
+        ask: &mut dyn FnMut(&mut Survey) -> Result<Findings>,
+    ) -> Result<bool> {
         let (begun, mut told) = (Instant::now(), Vec::new());
         loop {
             let is_fresh = self.survey.is_none();
             let mut survey = self.survey.take().map_or_else(|| self.look(), Ok)?;
             let mut awaited = Vec::new();
-            let (lack, why) = match ask(&mut survey) {
-                Ok(Readiness { mut reasons, .. }) => {
+            let (kind, why) = match ask(&mut survey) {
+                Ok(Findings { all: mut reasons }) => {
                     reasons.retain(|reason| reason.stops_change() && counts(reason));
                     reasons.retain(|reason| !self.accepted.covers(reason));
                     if reasons.is_empty() {
                         self.survey = Some(survey);
                         return Ok(!told.is_empty());
                     }
-                    awaited.extend(reasons.iter().map(|reason| reason.node));
+                    awaited.extend(reasons.iter().flat_map(|reason| &reason.ids));
                     // A transient obstacle can be the cause of the other reasons.
                     match reasons.iter().find(|reason| reason.is_transient()) {
-                        Some(first) => (Some(first.lack), first.to_string()),
+                        Some(first) => (Some(first.kind), first.to_string()),
                         None => {
-                            (None, Vec::from_iter(reasons.iter().map(Reason::to_string)).join(".\nAlso, "))
+                            (None, Vec::from_iter(reasons.iter().map(Finding::to_string)).join(".\nAlso, "))
                         }
                     }
                 }
-                Err(e) => (Some(Lack::Silent), e.to_string()),
+                Err(e) => (Some(Kind::Silent), e.to_string()),
             };
             if !is_fresh {
                 continue;
             }
             is_worth_waiting(&survey, &awaited).map_err(|e| failed(format!("{outcome}, because {e}")))?;
             let has_time =
-                |lack: &Lack| !told.contains(lack) || begun.elapsed() < self.limit(&mut survey, *lack);
-            let Some(lack) = lack.filter(has_time) else {
+                |kind: &Kind| !told.contains(kind) || begun.elapsed() < self.limit(&mut survey, *kind);
+            let Some(kind) = kind.filter(has_time) else {
                 return Err(failed(format!("{outcome}, because {why}")));
             };
             // Until slots move, Ctrl-C ends the process at once. A call of `stopped` would change that.
             if self.pair.is_some() && console.stopped() {
-                return Err(io::Error::new(io::ErrorKind::Interrupted, format!("stopped: {outcome}")));
+                return Err(Error::Interrupted(format!("stopped: {outcome}")));
             }
-            if !told.contains(&lack) {
-                told.push(lack);
+            if !told.contains(&kind) {
+                told.push(kind);
                 console.say(format_args!("The next step waits, because {why}."));
             }
             std::thread::park_timeout(PAUSE);
@@ -262,18 +262,18 @@ impl Gate {
     }
 
     /// Returns how long a transient obstacle may last.
-    fn limit(&self, survey: &mut Survey, lack: Lack) -> Duration {
-        self.stall_time.min(match lack {
-            Lack::Copying => self.stall_time,
-            Lack::Silent | Lack::Dead | Lack::Unsaved => node_timeout(survey),
+    fn limit(&self, survey: &mut Survey, kind: Kind) -> Duration {
+        self.stall_time.min(match kind {
+            Kind::Copying => self.stall_time,
+            Kind::Silent | Kind::Dead | Kind::Unsaved => node_timeout(survey),
             // A failover takes the node timeout, and an election. There may be a second election.
-            Lack::NoMaster | Lack::Down => node_timeout(survey).saturating_mul(4) + LINK_LIMIT,
+            Kind::NoMaster | Kind::ClusterDown => node_timeout(survey).saturating_mul(4) + LINK_LIMIT,
             _ => node_timeout(survey).max(LINK_LIMIT),
         })
     }
 
     /// Surveys the cluster through the first node that answers.
-    pub(super) fn look(&self) -> io::Result<Survey> {
+    pub(super) fn look(&self) -> Result<Survey> {
         let mut surveys = self.entries.iter().map(|entry| Survey::take(entry, &self.access));
         surveys.find(Result::is_ok).unwrap_or_else(|| Err(failed("no node of the cluster answers")))
     }
@@ -281,7 +281,7 @@ impl Gate {
 
 /// Fails if a wait for these nodes would cost a last copy, or could only be ended by `fix`, which
 /// the claim of this run keeps out.
-fn is_worth_waiting(survey: &Survey, awaited: &[NodeId]) -> io::Result<()> {
+fn is_worth_waiting(survey: &Survey, awaited: &[NodeId]) -> Result<()> {
     copies::none_ahead(survey, &survey.sight(awaited), |_| true)?;
     // During a failover, one survey can miss both the old master and the new one.
     let is_covered = |survey: &Survey| !survey.absent.is_empty() || survey.uncovered().is_empty();

@@ -1,27 +1,28 @@
-//! The repairs of slots in `fix`. The recipe chooses the owner and the steps, the planner explores
-//! them, and the operator sends them. This file asks the questions and tells what happens.
+//! The repairs of slots in `fix`. The repairer chooses the owner and the steps, and the operator
+//! sends them. This file asks the questions and tells what happens.
 
-use std::collections::BTreeMap;
-use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
-use slotproof_model::recipe::{Command, Diagnosis, Step, Trouble, share_out, split_at_recovery};
+use slotproof_model::recipe::{Command, Diagnosis, Step, split_at_recovery};
 use slotproof_model::{NodeId, SlotSet};
 
 use super::FixOptions;
 use super::halfway::Halfway;
 use super::kept::with_doubts;
 use super::misplaced::left;
-use super::moves::{operator, show_warnings, step, stopped};
-use crate::admin::manager::hidden::Hidden;
-use crate::admin::manager::troubles::{Holders, holders, masters, troubles};
+use super::moves::{operator, show_warnings};
+use super::told::{step, stopped};
+use crate::admin::findings::Findings;
+use crate::admin::manager::troubles::Holders;
 use crate::admin::manager::{
-    AGREEMENT, Console, Health, Survey, accepted, failed, forgotten, masterless, not_explored, ranges_text,
-    set_of, within,
+    AGREEMENT, Console, Move, Survey, accepted, forgotten, masterless, not_explored, ranges_text, set_of,
+    within,
 };
-use crate::admin::planner::{CheckedRepair, Checker, MoveOptions, PlanFirst};
-use crate::admin::reshard::{Gathered, Move, MoveStep, Operator, Transport};
+use crate::admin::planner::{CheckedRepair, MoveOptions, PlanFirst, Repairer};
+use crate::admin::reshard::{Gathered, MoveStep, Operator, Transport};
+use crate::admin::resp::info_field;
+use crate::admin::{Result, failed};
 
 /// What no world of a repair has.
 const NOT_IN_WORLDS: &str =
@@ -31,10 +32,7 @@ const NOT_IN_WORLDS: &str =
 pub(super) struct SlotRepairs<'a> {
     pub(super) how: &'a MoveOptions,
     pub(super) options: &'a FixOptions,
-    checker: Checker,
-    /// The keys that were counted, and the slots with any trouble, at the last [`Self::look`].
-    keys: Holders,
-    troubles: BTreeMap<u16, Trouble>,
+    repairer: Repairer,
     /// Whether a verdict was printed.
     has_verdict: bool,
     /// Why keys may be lost, be stale or have come back.
@@ -44,42 +42,13 @@ pub(super) struct SlotRepairs<'a> {
 impl<'a> SlotRepairs<'a> {
     pub(super) fn new(how: &'a MoveOptions, options: &'a FixOptions) -> Self {
         let time = if how.plan_first == PlanFirst::Nothing { Duration::ZERO } else { how.plan_time };
-        Self {
-            how,
-            options,
-            checker: Checker::new(time),
-            keys: Holders::new(),
-            troubles: BTreeMap::new(),
-            has_verdict: false,
-            doubts: Vec::new(),
-        }
+        Self { how, options, repairer: Repairer::new(time), has_verdict: false, doubts: Vec::new() }
     }
 
     /// Reads the troubles of a survey in which these keys were counted. Returns an operator for it.
-    pub(super) fn look(
-        &mut self,
-        survey: &mut Survey,
-        health: &Health,
-        keys: Holders,
-    ) -> io::Result<Operator> {
-        self.troubles =
-            troubles(survey, |slot| keys.get(&slot).into_iter().flatten().map(|(id, _)| *id).collect());
-        self.keys = keys;
-        let (masters, broken) = (masters(survey, health), set_of(self.troubles.keys().copied()));
-        self.checker.look(survey, masters, broken)?;
+    pub(super) fn look(&mut self, survey: &mut Survey, keys: Holders) -> Result<Operator> {
+        self.repairer.look(survey, keys)?;
         operator(survey, self.how)
-    }
-
-    fn trouble(&self, slot: u16) -> Trouble {
-        self.troubles.get(&slot).cloned().unwrap_or_default()
-    }
-
-    fn keys_at(&self, slot: u16, at: &NodeId) -> usize {
-        self.keys.get(&slot).into_iter().flatten().find(|(id, _)| id == at).map_or(0, |(_, keys)| *keys)
-    }
-
-    fn keeper(&self, survey: &Survey, slot: u16) -> Option<NodeId> {
-        self.trouble(slot).keeper(|id| (self.keys_at(slot, id), survey.member(id).map_or(0, |m| m.epoch)))
     }
 
     /// Returns the checked steps that leave a slot with this owner. Prints their verdict the first time.
@@ -88,24 +57,20 @@ impl<'a> SlotRepairs<'a> {
         console: &mut dyn Console,
         slot: u16,
         owner: NodeId,
-    ) -> Rc<CheckedRepair> {
-        let (repair, is_new) = self.checker.check(slot, &self.trouble(slot), owner);
+    ) -> Result<Rc<CheckedRepair>> {
+        let (repair, is_new) = self.repairer.check(slot, owner);
+        if self.options.only_explored && !repair.destroys_nothing() {
+            return Err(failed(format!(
+                "{repair}\nIt was not sent. slotproof cluster fix sends it nevertheless"
+            )));
+        }
         if is_new {
             console.event(&repair.as_ref().into());
             if !std::mem::replace(&mut self.has_verdict, true) {
                 not_explored(console, NOT_IN_WORLDS);
             }
         }
-        repair
-    }
-
-    /// Groups slots, each with its future owner, by their trouble and that owner.
-    fn alike(&self, slots: impl IntoIterator<Item = (u16, NodeId)>) -> BTreeMap<(Trouble, NodeId), Vec<u16>> {
-        let mut groups: BTreeMap<_, Vec<u16>> = BTreeMap::new();
-        for (slot, owner) in slots {
-            groups.entry((self.trouble(slot), owner)).or_default().push(slot);
-        }
-        groups
+        Ok(repair)
     }
 
     /// Repairs slots with several owners: one of them gets all keys, and remains the only owner.
@@ -113,12 +78,10 @@ impl<'a> SlotRepairs<'a> {
         &mut self,
         console: &mut dyn Console,
         survey: &mut Survey,
-        health: &Health,
-        hidden: &Hidden,
         slots: &[u16],
-    ) -> io::Result<()> {
-        let keys = holders(survey, hidden, slots)?;
-        let mut operator = self.look(survey, health, keys)?;
+    ) -> Result<()> {
+        let keys = count(survey, slots)?;
+        let mut operator = self.look(survey, keys)?;
         for (done, slot) in slots.iter().enumerate() {
             console.step(format_args!("Fixing multiple owners for slot {slot}..."));
             self.gather(console, survey, &mut operator, *slot, (done, slots.len()))?;
@@ -132,12 +95,10 @@ impl<'a> SlotRepairs<'a> {
         &mut self,
         console: &mut dyn Console,
         survey: &mut Survey,
-        health: &Health,
-        hidden: &Hidden,
         gives_up_masters: bool,
-    ) -> io::Result<()> {
+    ) -> Result<()> {
         console.step(format_args!("Fixing slots coverage..."));
-        let keys = holders(survey, hidden, &health.uncovered.iter().map(u16::from).collect::<Vec<_>>())?;
+        let keys = count(survey, &survey.uncovered().iter().map(u16::from).collect::<Vec<_>>())?;
         let mut groups: [Vec<u16>; 3] = Default::default();
         keys.iter().for_each(|(slot, held)| groups[held.len().min(2)].push(*slot));
         let keyless = set_of(groups[0].iter().copied());
@@ -151,8 +112,7 @@ impl<'a> SlotRepairs<'a> {
         if self.how.yes && !has_consent && forgotten::needs_consent(survey, &keyless) {
             return Err(failed(forgotten::CONSENT));
         }
-        let mut operator = self.look(survey, health, keys)?;
-        let mut sizes: BTreeMap<NodeId, usize> = survey.masters().map(|m| (m.id, m.slots.len())).collect();
+        let mut operator = self.look(survey, keys)?;
         let mut declined = false;
         let texts = [
             ("have no keys across the cluster", "covering with a random node"),
@@ -170,14 +130,8 @@ impl<'a> SlotRepairs<'a> {
                 declined = true;
                 continue;
             }
-            let keepers: Vec<Option<NodeId>> = group.iter().map(|slot| self.keeper(survey, *slot)).collect();
-            let mut spare =
-                share_out(&mut sizes, keepers.iter().filter(|id| id.is_none()).count()).into_iter();
-            let owners: Option<Vec<NodeId>> =
-                keepers.into_iter().map(|id| id.or_else(|| spare.next())).collect();
-            let owners = owners.ok_or_else(|| failed("no master answers"))?;
-            for ((_, owner), slots) in self.alike(group.into_iter().zip(owners)) {
-                let (repair, set) = (self.checked(console, slots[0], owner), set_of(slots.iter().copied()));
+            for ((_, owner), slots) in self.repairer.assign(survey, &group)? {
+                let (repair, set) = (self.checked(console, slots[0], owner)?, set_of(slots.iter().copied()));
                 operator.send_commands(&set, split_at_recovery(&repair.steps).0)?;
                 let slots = match slots[..] {
                     [slot] => format!("slot {slot}"),
@@ -197,27 +151,27 @@ impl<'a> SlotRepairs<'a> {
         &mut self,
         console: &mut dyn Console,
         survey: &mut Survey,
-        health: &Health,
         (take_back, without_absent): (bool, bool),
-    ) -> io::Result<()> {
-        let keys = health.open.iter().map(|open| (open.slot, open.keys.clone())).collect();
-        let mut operator = self.look(survey, health, keys)?;
+    ) -> Result<()> {
+        let open = survey.open_slots();
+        let keys = open.iter().map(|open| (open.slot, open.keys.clone())).collect();
+        let mut operator = self.look(survey, keys)?;
         if without_absent {
             operator.give_up_absent_masters();
         }
         // A master moves no keys while it considers the cluster down because of any slot.
         let mut was_told = self.closed_views(console, survey, &mut operator)?;
-        let owned = health.open.iter().filter_map(|open| Some((open.slot, *open.owners.first()?)));
-        for ((trouble, _), slots) in self.alike(owned) {
-            let corrections = trouble.corrections(&self.checker.masters);
+        let owned = Vec::from_iter(open.iter().filter(|it| !it.owners.is_empty()).map(|it| it.slot));
+        for ((trouble, _), slots) in self.repairer.assign(survey, &owned)? {
+            let corrections = trouble.corrections(&self.repairer.masters);
             was_told |=
                 tell(console, survey, &mut operator, &set_of(slots), split_at_recovery(&corrections).0)?;
         }
         if was_told {
             within(AGREEMENT, || is_up(survey))?;
         }
-        let (all, mut halfway) = (health.open.len(), Halfway::new(self.how, take_back));
-        for (done, open) in health.open.iter().enumerate() {
+        let (all, mut halfway) = (open.len(), Halfway::new(self.how, take_back));
+        for (done, open) in open.iter().enumerate() {
             let slot = open.slot;
             console.step(format_args!("Fixing open slot {slot}"));
             let called = |ids: &[(NodeId, NodeId)]| {
@@ -259,15 +213,10 @@ impl<'a> SlotRepairs<'a> {
     }
 
     /// Corrects the views of masters where gossip could not.
-    pub(super) fn views(
-        &mut self,
-        console: &mut dyn Console,
-        survey: &mut Survey,
-        health: &Health,
-    ) -> io::Result<()> {
-        let mut operator = self.look(survey, health, Holders::new())?;
+    pub(super) fn views(&mut self, console: &mut dyn Console, survey: &mut Survey) -> Result<()> {
+        let mut operator = self.look(survey, Holders::new())?;
         if self.closed_views(console, survey, &mut operator)? {
-            within(AGREEMENT, || Ok(Health::of(&mut survey.again()?)?.agree()))?;
+            within(AGREEMENT, || Ok(Findings::of_slots(&survey.again()?).agree()))?;
         }
         Ok(())
     }
@@ -279,14 +228,12 @@ impl<'a> SlotRepairs<'a> {
         console: &mut dyn Console,
         survey: &Survey,
         operator: &mut Operator,
-    ) -> io::Result<bool> {
-        let wrong = self.troubles.iter().filter_map(|(slot, trouble)| match trouble.owners[..] {
-            [owner] if !trouble.is_open() => Some((*slot, owner)),
-            _ => None,
-        });
+    ) -> Result<bool> {
+        let wrong = self.repairer.troubles.iter().filter(|(_, it)| it.owners.len() == 1 && !it.is_open());
+        let wrong = Vec::from_iter(wrong.map(|(slot, _)| *slot));
         let mut was_told = false;
-        for ((_, owner), slots) in self.alike(wrong) {
-            let repair = self.checked(console, slots[0], owner);
+        for ((_, owner), slots) in self.repairer.assign(survey, &wrong)? {
+            let repair = self.checked(console, slots[0], owner)?;
             let (first, then) = split_at_recovery(&repair.steps);
             was_told |= tell(console, survey, operator, &set_of(slots), &[first, then].concat())?;
         }
@@ -302,20 +249,20 @@ impl<'a> SlotRepairs<'a> {
         operator: &mut Operator,
         slot: u16,
         at: (usize, usize),
-    ) -> io::Result<()> {
-        let owners = self.trouble(slot).owners.len();
-        let owner = self.keeper(survey, slot).filter(|_| owners > 0);
+    ) -> Result<()> {
+        let owners = self.repairer.trouble(slot).owners.len();
+        let owner = self.repairer.owner(survey, slot).filter(|_| owners > 0);
         let owner = owner.ok_or_else(|| failed(format!("slot {slot} has lost its owner in the meantime")))?;
         let name = survey.called(&owner);
         if owners > 1 {
-            let keys = self.keys_at(slot, &owner);
+            let keys = self.repairer.keys_at(slot, &owner);
             console.step(format_args!(
                 "Slot {slot} has {owners} owners. {name} keeps it, since it has {keys} of its keys."
             ));
         }
-        let repair = self.checked(console, slot, owner);
+        let repair = self.checked(console, slot, owner)?;
         let senders = || repair.steps.iter().filter_map(Step::keys).map(|(from, _)| from);
-        for (from, keys) in senders().map(|from| (survey.called(&from), self.keys_at(slot, &from))) {
+        for (from, keys) in senders().map(|from| (survey.called(&from), self.repairer.keys_at(slot, &from))) {
             if keys > 0 {
                 console.step(format_args!(
                     "Moving all the {keys} keys of slot {slot} from {from} to its owner {name}"
@@ -344,12 +291,18 @@ impl<'a> SlotRepairs<'a> {
         (it, repair, transport): (&Move, &CheckedRepair, Transport),
         gathered: &mut Gathered,
         at: (usize, usize),
-    ) -> io::Result<Option<MoveStep>> {
+    ) -> Result<Option<MoveStep>> {
         let (steps, how) = (split_at_recovery(&repair.steps).1, (self.how.keep(), transport));
         step(console, survey, it, at, &mut |observer| {
             operator.repair(it.slot, steps, how, gathered, observer)
         })
     }
+}
+
+/// Counts the keys of these slots at each master. Each slot has an entry.
+fn count(survey: &mut Survey, slots: &[u16]) -> Result<Holders> {
+    survey.count_keys(slots)?;
+    Ok(slots.iter().map(|slot| (*slot, survey.holders(*slot))).collect())
 }
 
 /// Sends commands that correct views, and prints them. Returns whether there were any.
@@ -359,7 +312,7 @@ fn tell(
     operator: &mut Operator,
     slots: &SlotSet,
     steps: &[Step],
-) -> io::Result<bool> {
+) -> Result<bool> {
     for step in steps {
         if let Step::Send { at, command: Command::Node(owner), .. } = step {
             let (at, owner) = (survey.called(at), survey.called(owner));
@@ -372,10 +325,9 @@ fn tell(
 }
 
 /// Whether all masters that answer serve clients.
-pub(super) fn is_up(survey: &mut Survey) -> io::Result<bool> {
-    for member in survey.members.iter_mut().filter(|m| m.is_master()) {
-        let info = member.peer.text(&["CLUSTER", "INFO"])?;
-        if !info.lines().any(|l| l.trim() == "cluster_state:ok") {
+pub(super) fn is_up(survey: &mut Survey) -> Result<bool> {
+    for master in survey.masters_mut() {
+        if info_field(&master.peer.text(&["CLUSTER", "INFO"])?, "cluster_state") != Some("ok") {
             return Ok(false);
         }
     }

@@ -7,9 +7,9 @@ use std::time::Instant;
 
 use slotproof_model::NodeId;
 
-use crate::admin::manager::{Console, Event, JobProgress, Progress, Survey, Work};
-use crate::admin::observe::Reading;
-use crate::admin::reshard::{Checked, Move};
+use crate::admin::Result;
+use crate::admin::manager::{Console, Event, JobProgress, Move, Progress, Survey, Work};
+use crate::admin::observe::{Checked, Reading};
 
 /// A slot without keys takes about as long as this number of keys.
 const KEYS_PER_SLOT: u64 = 500;
@@ -64,7 +64,7 @@ impl<'a> Tally<'a> {
 }
 
 /// Counts the keys that move, and takes each for an average key of its source.
-fn count(survey: &mut Survey, plan: &[Move]) -> io::Result<(u64, u64)> {
+fn count(survey: &mut Survey, plan: &[Move]) -> Result<(u64, u64)> {
     let mut slots: BTreeMap<NodeId, Vec<u16>> = BTreeMap::new();
     plan.iter().for_each(|it| slots.entry(it.from).or_default().push(it.slot));
     let (mut keys, mut bytes) = (0u64, 0u64);

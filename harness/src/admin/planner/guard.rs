@@ -3,24 +3,22 @@
 //!
 //! **An unfinished plan permits nothing that the finished one could refuse.**
 
-use std::io;
-
 use super::accepted::{AcceptedRisks, Risk};
 use super::effort::{Planned, with_processor_time};
 use super::moves::{Choice, Moves};
 use super::tried::{Harm, Tried};
-use super::{By, Faults, Limits, MoveTerms, Report, Strategy, Tool};
+use super::{Faults, Limits, MoveTerms, Report, Strategy, Tool};
 use super::{MoveOptions, PlanFirst, briefing};
-use crate::admin::manager::replacement::Replacement;
-use crate::admin::manager::{Console, Event, Survey, WayOn, accepted, before_first_slot};
-use crate::admin::reshard::Move;
+use crate::admin::manager::{Console, Event, Move, Survey, WayOn, accepted};
+use crate::admin::observe::Reading;
+use crate::admin::readiness::Needs;
+use crate::admin::readiness::replacement::Replacement;
+use crate::admin::{Error, Result, failed, readiness};
 use crate::report::check::limits::Limit;
 
 const USUAL_RISK: &str = "a crash can lose unsaved or unreplicated writes";
 
-/// Returns the way in which the slots are to move. Returns an error if they can lose keys in this way,
-/// or hide them from clients. An operator at a terminal may accept what only happens if something crashes
-/// meanwhile.
+/// Decides whether and how these slots move: by the options, by what the nodes allow, and by the plan.
 ///
 /// # Errors
 /// When the moves are refused, or a node does not answer.
@@ -29,15 +27,77 @@ pub(crate) fn choose(
     survey: &mut Survey,
     moves: &[Move],
     how: &MoveOptions,
+) -> Result<Choice> {
+    survey.require_databases(moves)?;
+    let mut terms = how.terms()?;
+    terms.strategy = possible(console, survey, moves, how, terms.strategy)?;
+    let choice = planned(console, survey, moves, how, terms)?;
+    Needs::of_moves(survey, moves, choice.atomic).require(survey).map(|()| choice)
+}
+
+/// Returns the wanted way, without an atomic migration that the nodes would refuse. Fails if that
+/// migration was chosen by hand.
+fn possible(
+    console: &mut dyn Console,
+    survey: &mut Survey,
+    moves: &[Move],
+    how: &MoveOptions,
+    wanted: Strategy,
+) -> Result<Strategy> {
+    if wanted == Strategy::KeyByKey {
+        return Ok(wanted);
+    }
+    let mut doubts = Vec::new();
+    let obstacle = readiness::obstacle_to_jobs(survey, moves, &mut doubts)?;
+    // A plan has these warnings too.
+    if how.plan_first == PlanFirst::Nothing {
+        doubts.iter().for_each(|doubt| console.warn(format_args!("{doubt}.")));
+    }
+    match obstacle {
+        None if wanted == Strategy::Auto && needs_job(survey, moves)? => {
+            console.warn(format_args!(
+                "The guarded move needs +cluster|setslot, so the slots move by atomic migration."
+            ));
+            Ok(Strategy::Atomic)
+        }
+        None => Ok(wanted),
+        Some(why) if wanted == Strategy::Atomic || survey.has_views() => {
+            Err(failed(format!("an atomic migration is not possible: {why}. No slot was moved")))
+        }
+        Some(why) => {
+            console.say(format_args!("The slots move key by key, because {why}."));
+            // A plan finds the obstacle again, and names it as its reason.
+            Ok(if how.plan_first == PlanFirst::Nothing { Strategy::KeyByKey } else { wanted })
+        }
+    }
+}
+
+/// Whether the first source runs Redis or Valkey, and the user has only the rights for a job there.
+fn needs_job(survey: &mut Survey, moves: &[Move]) -> Result<bool> {
+    let Some(first) = moves.first() else { return Ok(false) };
+    let source = survey.peer(&first.from)?;
+    // No slot has this number, so the request changes nothing.
+    Ok(Reading::take_sections(source, &[])?.version().is_some()
+        && source.call(&["CLUSTER", "SETSLOT", "-1", "STABLE"])?.is_denied())
+}
+
+/// Returns the way that the plan takes. Returns an error if the slots can lose keys in this way,
+/// or hide them from clients. An operator at a terminal may accept what only happens if something crashes
+/// meanwhile.
+fn planned(
+    console: &mut dyn Console,
+    survey: &mut Survey,
+    moves: &[Move],
+    how: &MoveOptions,
     terms: MoveTerms,
-) -> io::Result<Choice> {
+) -> Result<Choice> {
     let wanted = terms.strategy;
     let members = survey.members.len();
     let is_whole = |survey: &Survey| survey.members.len() == members;
     let crashes = match how.plan_first {
         PlanFirst::Nothing => {
             return match Moves::read(survey, moves, Tool::Slotproof, terms) {
-                Ok((moves, _)) => {
+                Ok(moves) => {
                     let events = briefing::without_plan(moves.reads.as_deref(), &moves.removable());
                     events.iter().for_each(|event| console.event(event));
                     Ok(Choice { atomic: moves.without_plan(survey)?, ..Choice::default() })
@@ -56,14 +116,14 @@ pub(crate) fn choose(
     };
     console.step_detail(format_args!("Planning: can clients lose keys while these slots move?"));
     let faults = Faults { crashes, ..Faults::default() };
-    let limits = Limits { faults, by: By::Slotproof, time: how.plan_time };
+    let limits = Limits { faults, by: Tool::Slotproof, time: how.plan_time };
     let (planned, choice) = with_processor_time(console, limits, |limits, before_search| {
-        let read = Moves::read(survey, moves, Tool::Slotproof, terms);
-        if let (Err(e), Strategy::Atomic) = (&read, wanted) {
-            return Err(io::Error::new(e.kind(), format!("{e}\nNo slot was moved")));
-        }
-        read.and_then(|(moves, facts)| moves.without_comparison(before_search).plan(survey, &facts, limits))
-            .map_err(|e| before_first_slot(&e))
+        let read = match Moves::read(survey, moves, Tool::Slotproof, terms) {
+            Err(e) if wanted == Strategy::Atomic => return Err(e.and_line("No slot was moved")),
+            read => read,
+        };
+        read.and_then(|moves| moves.without_comparison(before_search).plan(survey, limits))
+            .map_err(|e| e.and_line("No slot was moved").before_first_step())
     })?;
     let words = Words {
         nothing: "no slot was moved",
@@ -82,7 +142,7 @@ pub(crate) fn allow_replacement(
     console: &mut dyn Console,
     replacement: &mut Replacement,
     how: &MoveOptions,
-) -> io::Result<()> {
+) -> Result<()> {
     let crashes = match how.plan_first {
         PlanFirst::Nothing => return Ok(()),
         PlanFirst::WithoutFaults => 0,
@@ -90,11 +150,11 @@ pub(crate) fn allow_replacement(
     };
     console.step_detail(format_args!("Planning: can the new node hold the data, and can clients lose keys?"));
     let faults = Faults { crashes, ..Faults::default() };
-    let limits = Limits { faults, by: By::Slotproof, time: how.plan_time };
+    let limits = Limits { faults, by: Tool::Slotproof, time: how.plan_time };
     let (planned, ()) = with_processor_time(console, limits, |limits, before_search| {
         Ok((super::replace::plan(replacement, limits, Some((how.accepted, before_search)))?, ()))
     })
-    .map_err(|e| WayOn::Repeat.after(&io::Error::new(e.kind(), format!("{e}\nNothing was changed"))))?;
+    .map_err(|e| e.and_line("Nothing was changed").before_first_step())?;
     let usual_risk = match replacement.needs_failover() {
         true => "a crash can lose unsaved or unreplicated writes, or stop the shard until you promote a node",
         false => USUAL_RISK,
@@ -124,7 +184,7 @@ fn judge(
     entry: &str,
     how: &MoveOptions,
     words: &Words,
-) -> io::Result<()> {
+) -> Result<()> {
     let risks = how.accepted;
     let Words { nothing, done, question, usual_risk } = words;
     let details = format!(
@@ -136,7 +196,7 @@ fn judge(
     };
     events.iter().for_each(|event| console.event(event));
     let refuse = |why: &str, options: &str, next: WayOn| {
-        Err(next.after(&io::Error::other(format!("{why}, so {nothing}. With {options} {done} nevertheless"))))
+        Err(Error::Refused(format!("{why}, so {nothing}. With {options} {done} nevertheless"), next))
     };
     let of_crash = objection_to_crashes(report).filter(|_| how.plan_first != PlanFirst::WithoutFaults);
     let mut objections = objections(report);

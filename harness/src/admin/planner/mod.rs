@@ -12,7 +12,6 @@ mod accepted;
 mod answer;
 mod briefing;
 mod cast;
-mod cluster;
 mod comparison;
 mod crashes;
 mod delays;
@@ -59,20 +58,18 @@ mod unforwarded;
 mod unmodified;
 mod words;
 
-use std::io;
-
 use slotproof_model::SlotSet;
 use slotproof_model::recipe::membership::{Consent, Step};
 
+use crate::admin::client::Access;
+use crate::admin::findings::{Findings, wait_for_agreement};
 use crate::admin::manager::choose::{existing, gathered, master, unknown};
 use crate::admin::manager::removal::{named, removable};
-use crate::admin::manager::{self, Health, Survey, copies};
-use crate::admin::readiness;
-use crate::admin::reshard::{Access, Move};
+use crate::admin::manager::{self, Move, Survey, copies};
+use crate::admin::{Result, failed, readiness};
 
 pub use accepted::AcceptedRisks;
 pub use answer::{Answer, Remedy};
-use cluster::Cluster;
 pub use comparison::{Comparison, Loss, Outcome, Safer};
 pub use estimate::Estimate;
 pub use evidence::{Conditions, Evidence, Totals};
@@ -84,7 +81,7 @@ use moves::Moves;
 pub use options::{MoveOptions, PlanFirst};
 use part::{Part, Way};
 pub use reads::{ReadCheck, ReadOutcome, Reads};
-pub(crate) use repair::{CheckedRepair, Checker, Sight, examine};
+pub(crate) use repair::{CheckedRepair, Repairer};
 pub use repair::{Repair, Treatment, plan_repair};
 pub use replace::report_replacement;
 pub use report::Report;
@@ -93,9 +90,9 @@ pub use risks::Risks;
 pub use saved::SavedCluster;
 pub use server::{RulesUsed, Server};
 pub use snapshot::{Node, Snapshot};
-pub use strategy::{By, Strategy, Tool};
+pub use strategy::{Strategy, Tool};
 pub use theorem::{Assumption, Theorem};
-pub use tried::{Cause, Finding, Harm, Tried};
+pub use tried::{Cause, Harm, Tried, Violation};
 pub(crate) use unmodified::replaced_targets;
 
 const TAKEOVER: &str = "A takeover gives the guarantee of a linearizable shard up, until all nodes of that shard \
@@ -106,8 +103,8 @@ const MEMBER_STAYS: &str = "the new master does not fail permanently while it is
 ///
 /// # Errors
 /// When the cluster is not in order, the change is not possible, or a node does not answer.
-pub fn report(entry: &str, access: &Access, change: &Change, limits: &Limits) -> io::Result<Report> {
-    report_for(entry, access, change, limits, limits.by.into(), Strategy::Auto)
+pub fn report(entry: &str, access: &Access, change: &Change, limits: &Limits) -> Result<Report> {
+    report_for(entry, access, change, limits, limits.by, Strategy::Auto)
 }
 
 /// Like [`report`], for a tool that replaces [`Limits::by`], and for the way in which it moves slots.
@@ -121,7 +118,7 @@ pub fn report_for(
     limits: &Limits,
     tool: Tool,
     strategy: Strategy,
-) -> io::Result<Report> {
+) -> Result<Report> {
     report_with(entry, access, change, limits, tool, strategy.into())
 }
 
@@ -136,15 +133,15 @@ pub fn report_with(
     limits: &Limits,
     tool: Tool,
     terms: MoveTerms,
-) -> io::Result<Report> {
+) -> Result<Report> {
     let way = Way { tool, ..Way::default() };
-    let (mut survey, health) = at_rest(entry, access)?;
+    let (mut survey, found) = at_rest(entry, access)?;
     let how = (limits, tool, terms);
     let (gone, part, steps): (_, Box<dyn Part>, _) = match change {
-        Change::Reshard(wanted) => return plan_moves(survey, &health, |it| wanted.moves(it), how),
-        Change::Rebalance(wanted) => return plan_moves(survey, &health, |it| wanted.moves(it), how),
+        Change::Reshard(wanted) => return plan_moves(survey, &found, |it| wanted.moves(it), how),
+        Change::Rebalance(wanted) => return plan_moves(survey, &found, |it| wanted.moves(it), how),
         Change::AddNode(wanted) => {
-            in_order(&survey, &health)?;
+            in_order(&survey, &found)?;
             return members::add(&mut survey, wanted, limits, way);
         }
         Change::DelNode(name) => {
@@ -161,8 +158,8 @@ pub fn report_with(
             (successor.master, Box::new(successor), vec![step])
         }
     };
-    let (mut snapshot, facts) = Cluster::read(&mut survey)?;
-    let mut notes = doubts::notes(&snapshot, &facts);
+    let mut snapshot = Snapshot::read(&mut survey)?;
+    let mut notes = doubts::notes(&snapshot, &survey);
     notes.warnings.extend(readiness::after_steps(&mut survey, &steps)?.into_warnings()?);
     doubts::name_silent_masters(&snapshot, &survey, gone, &mut notes);
     // The worlds of a removal have no elections.
@@ -181,7 +178,7 @@ pub fn report_with(
     study::answer(&snapshot, entry, &[part], (limits, way), notes)
 }
 
-fn removal(survey: &mut Survey, name: &str) -> io::Result<(members::Leaver, Vec<Step>)> {
+fn removal(survey: &mut Survey, name: &str) -> Result<(members::Leaver, Vec<Step>)> {
     let (id, _) = named(survey, name)?;
     let unlinked =
         survey.sight(&[id]).into_iter().filter(|(_, it)| !it.holding.is_linked).map(|(id, _)| id).collect();
@@ -199,15 +196,15 @@ pub fn report_slots(
     limits: &Limits,
     tool: Tool,
     terms: MoveTerms,
-) -> io::Result<Report> {
-    let (slots, (survey, health)) = (existing(slots)?, at_rest(entry, access)?);
-    plan_moves(survey, &health, |it| moves_of_slots(it, &slots, to), (limits, tool, terms))
+) -> Result<Report> {
+    let (slots, (survey, found)) = (existing(slots)?, at_rest(entry, access)?);
+    plan_moves(survey, &found, |it| moves_of_slots(it, &slots, to), (limits, tool, terms))
 }
 
-fn moves_of_slots(survey: &Survey, slots: &SlotSet, to: &str) -> io::Result<Vec<Move>> {
-    let target = master(survey, to).ok_or_else(|| io::Error::other(unknown(to)))?;
+fn moves_of_slots(survey: &Survey, slots: &SlotSet, to: &str) -> Result<Vec<Move>> {
+    let target = master(survey, to).ok_or_else(|| failed(unknown(to)))?;
     let moves = Some(gathered(survey, slots, target)).filter(|moves| !moves.is_empty());
-    moves.ok_or_else(|| io::Error::other(format!("no slot has to move: {to} owns them already")))
+    moves.ok_or_else(|| failed(format!("no slot has to move: {to} owns them already")))
 }
 
 impl SavedCluster {
@@ -221,13 +218,13 @@ impl SavedCluster {
         limits: &Limits,
         tool: Tool,
         strategy: Strategy,
-    ) -> io::Result<Report> {
+    ) -> Result<Report> {
         let how = (limits, tool, strategy);
         match change {
             Change::Reshard(wanted) => self.plan_saved_moves(|it| wanted.moves(it), how),
             Change::Rebalance(wanted) => self.plan_saved_moves(|it| wanted.moves(it), how),
             Change::AddNode(_) => {
-                Err(io::Error::other("saved views do not show the new node: plan this on the live cluster"))
+                Err(failed("saved views do not show the new node: plan this on the live cluster"))
             }
             Change::DelNode(name) => self.plan_saved_part(|it| Ok(removal(it, name)?.0), limits, tool),
             Change::Failover(way) => {
@@ -246,17 +243,17 @@ impl SavedCluster {
         limits: &Limits,
         tool: Tool,
         strategy: Strategy,
-    ) -> io::Result<Report> {
+    ) -> Result<Report> {
         self.plan_saved_moves(|it| moves_of_slots(it, &existing(slots)?, to), (limits, tool, strategy))
     }
 
     fn plan_saved_moves(
         &self,
-        moves: impl FnOnce(&Survey) -> io::Result<Vec<Move>>,
+        moves: impl FnOnce(&Survey) -> Result<Vec<Move>>,
         (limits, tool, strategy): (&Limits, Tool, Strategy),
-    ) -> io::Result<Report> {
+    ) -> Result<Report> {
         let (mut survey, cluster, notes) = self.read()?;
-        in_order(&survey, &Health::seen(&survey))?;
+        in_order(&survey, &Findings::of_slots(&survey))?;
         let moves = moves(&survey)?;
         Moves::new(&mut survey, (cluster, notes), &moves, tool, strategy.into())?
             .plan_saved(&mut survey, limits)
@@ -264,10 +261,10 @@ impl SavedCluster {
 
     fn plan_saved_part<P: Part + 'static>(
         &self,
-        part: impl FnOnce(&mut Survey) -> io::Result<P>,
+        part: impl FnOnce(&mut Survey) -> Result<P>,
         limits: &Limits,
         tool: Tool,
-    ) -> io::Result<Report> {
+    ) -> Result<Report> {
         let (mut survey, cluster, notes) = self.read()?;
         let part = Box::new(part(&mut survey)?);
         study::answer(&cluster, &survey.entry, &[part], (limits, Way { tool, ..Way::default() }), notes)
@@ -275,38 +272,38 @@ impl SavedCluster {
 }
 
 /// Surveys a cluster. Returns an error if a job is under way, because no plan begins with one.
-fn at_rest(entry: &str, access: &Access) -> io::Result<(Survey, Health)> {
-    let (mut survey, health) = manager::wait_for_agreement(entry, access)?;
+fn at_rest(entry: &str, access: &Access) -> Result<(Survey, Findings)> {
+    let (mut survey, found) = wait_for_agreement(entry, access)?;
     manager::jobs::none_under_way(&mut survey)?;
-    Ok((survey, health))
+    Ok((survey, found))
 }
 
 fn plan_moves(
     mut survey: Survey,
-    health: &Health,
-    moves: impl FnOnce(&Survey) -> io::Result<Vec<Move>>,
+    found: &Findings,
+    moves: impl FnOnce(&Survey) -> Result<Vec<Move>>,
     (limits, tool, terms): (&Limits, Tool, MoveTerms),
-) -> io::Result<Report> {
-    in_order(&survey, health)?;
+) -> Result<Report> {
+    in_order(&survey, found)?;
     let moves = moves(&survey)?;
     survey.require_databases(&moves)?;
-    let (moves, facts) = Moves::read(&mut survey, &moves, tool, terms)?;
-    Ok(moves.plan(&mut survey, &facts, limits)?.0)
+    let moves = Moves::read(&mut survey, &moves, tool, terms)?;
+    Ok(moves.plan(&mut survey, limits)?.0)
 }
 
 /// Returns an error if slots cannot be moved in this cluster.
-fn in_order(survey: &Survey, health: &Health) -> io::Result<()> {
+fn in_order(survey: &Survey, found: &Findings) -> Result<()> {
     let entry = &survey.entry;
     if let Some(absent) = survey.absent.iter().find(|a| a.is_master) {
         let warnings = String::from_iter(replaced_targets(survey).iter().map(|text| format!("\n{text}")));
-        return Err(io::Error::other(format!("a master does not answer: {}{warnings}", absent.why)));
+        return Err(failed(format!("a master does not answer: {}{warnings}", absent.why)));
     }
-    if health.is_good() {
+    if found.is_good() {
         return Ok(());
     }
     let first =
         if survey.is_saved() { "audit with the same --file".into() } else { format!("plan {entry} fix") };
-    Err(io::Error::other(format!(
+    Err(failed(format!(
         "the cluster is not in order, so this change would be refused. First: slotproof {first}"
     )))
 }

@@ -2,13 +2,11 @@
 //! `slotproof cluster` alike.
 
 use std::collections::BTreeSet;
-use std::io;
 use std::time::Instant;
 
 use slotproof_model::recipe::Atomic;
 
 use super::accepted::{AcceptedRisks, Risk};
-use super::cluster::Cluster;
 use super::comparison::{Comparison, Outcome, Safer, clients_notice, compare};
 use super::estimate::{Costs, Estimate, Load, round_trip};
 use super::exposure::Removable;
@@ -17,17 +15,16 @@ use super::notes::Notes;
 use super::preflight::ByWay;
 use super::report::Report;
 use super::request::MoveTerms;
-use super::snapshot::Facts;
+use super::snapshot::Snapshot;
 use super::strategy::{Strategy, Tool};
 use super::tried::{Harm, Tried};
 use super::{
     Answer, Evidence, Faults, Limits, Part, Way, doubts, handover, preflight, slots, study, unforwarded,
     unmodified,
 };
-use crate::admin::manager::{Survey, jobs};
-use crate::admin::observe::Reading;
-use crate::admin::readiness;
-use crate::admin::reshard::{Checked, Move};
+use crate::admin::manager::{Move, Survey};
+use crate::admin::observe::{Checked, Reading};
+use crate::admin::{Error, Result, failed, readiness};
 
 /// How the slots of a change move.
 #[derive(Debug, Default)]
@@ -40,7 +37,7 @@ pub(crate) struct Choice {
 /// Moves on a cluster that has been read.
 pub(super) struct Moves<'a> {
     entry: String,
-    cluster: Cluster,
+    cluster: Snapshot,
     moves: &'a [Move],
     tool: Tool,
     wanted: Strategy,
@@ -63,37 +60,32 @@ impl<'a> Moves<'a> {
     ///
     /// # Errors
     /// When a node does not answer, or the atomic migration is wanted and not possible.
-    pub(super) fn read(
-        survey: &mut Survey,
-        moves: &'a [Move],
-        tool: Tool,
-        terms: MoveTerms,
-    ) -> io::Result<(Self, Facts)> {
-        let (mut cluster, facts) = Cluster::read(survey)?;
-        let mut notes = doubts::notes(&cluster, &facts);
+    pub(super) fn read(survey: &mut Survey, moves: &'a [Move], tool: Tool, terms: MoveTerms) -> Result<Self> {
+        let mut cluster = Snapshot::read(survey)?;
+        let mut notes = doubts::notes(&cluster, survey);
         doubts::assume_silent_replicas_run(&mut cluster, &mut notes);
         let reads = unmodified::reads_at_replicas(survey, &cluster, moves)?;
         notes.warnings.splice(..0, reads.clone());
-        Ok((Self { reads, ..Self::new(survey, (cluster, notes), moves, tool, terms)? }, facts))
+        Ok(Self { reads, ..Self::new(survey, (cluster, notes), moves, tool, terms)? })
     }
 
     /// Like [`Self::read`], for nodes that have been read.
     pub(super) fn new(
         survey: &mut Survey,
-        (cluster, mut notes): (Cluster, Notes),
+        (cluster, mut notes): (Snapshot, Notes),
         moves: &'a [Move],
         tool: Tool,
         terms: MoveTerms,
-    ) -> io::Result<Self> {
+    ) -> Result<Self> {
         let mut wanted = terms.strategy;
         notes.exposure.narrow_to(moves.iter().flat_map(|it| [it.from, it.to]));
         let mut atomic = tool.atomic(&cluster, moves);
         // Other programs start a job without these checks, and may have another login.
         if atomic.is_ok() && tool == Tool::Slotproof && wanted != Strategy::KeyByKey && !survey.is_saved() {
-            atomic = jobs::obstacle(survey, moves, &mut notes.warnings)?.map_or(atomic, Err);
+            atomic = readiness::obstacle_to_jobs(survey, moves, &mut notes.warnings)?.map_or(atomic, Err);
         }
         if let (Err(why), Strategy::Atomic, [_, ..]) = (&atomic, wanted, moves) {
-            return Err(io::Error::other(format!("these slots cannot move by atomic migration: {why}")));
+            return Err(failed(format!("these slots cannot move by atomic migration: {why}")));
         }
         if notes.exposure.has_views() && !moves.is_empty() {
             let ordinary = notes.exposure.without_view().map(|nodes| {
@@ -111,7 +103,7 @@ impl<'a> Moves<'a> {
                 _ => None,
             };
             if let Some(why) = why {
-                return Err(io::Error::other(format!(
+                return Err(failed(format!(
                     "the slots of a linearizable shard move only by hand-over, and {why}"
                 )));
             }
@@ -157,7 +149,7 @@ impl<'a> Moves<'a> {
     ///
     /// # Errors
     /// When a source does not answer.
-    pub(super) fn without_plan(self, survey: &mut Survey) -> io::Result<Option<Atomic>> {
+    pub(super) fn without_plan(self, survey: &mut Survey) -> Result<Option<Atomic>> {
         let (Ok(atomic), Strategy::Auto | Strategy::Atomic) = (self.atomic.clone(), self.wanted) else {
             return Ok(None);
         };
@@ -175,12 +167,7 @@ impl<'a> Moves<'a> {
     ///
     /// # Errors
     /// When a node does not answer, or a check finds an obstacle to the way that would be taken.
-    pub(super) fn plan(
-        mut self,
-        survey: &mut Survey,
-        facts: &Facts,
-        limits: &Limits,
-    ) -> io::Result<(Report, Choice)> {
+    pub(super) fn plan(mut self, survey: &mut Survey, limits: &Limits) -> Result<(Report, Choice)> {
         let only_hands_over = self.atomic == Ok(Atomic::HandOver)
             && (self.wanted == Strategy::Atomic
                 || self.wanted == Strategy::Auto && self.tool.usual_way().is_none());
@@ -188,15 +175,18 @@ impl<'a> Moves<'a> {
         let (mut ready, mut checked) = readiness::of_moves(survey, self.moves, effort)?;
         if self.terms.accept_evictions {
             let evicting =
-                BTreeSet::from_iter(ready.reasons.iter().filter(|it| it.is_eviction()).map(|it| it.node));
-            ready.reasons.retain(|reason| !reason.is_eviction());
+                BTreeSet::from_iter(ready.all.iter().filter(|it| it.is_eviction()).map(|it| it.ids[0]));
+            ready.all.retain(|reason| !reason.is_eviction());
             self.notes.evicts = !evicting.is_empty();
             let warning =
                 |node| format!("{} can evict keys to make room, also moved ones", survey.called(node));
             self.notes.warnings.extend(evicting.iter().map(warning));
         }
         let sources = BTreeSet::from_iter(self.moves.iter().map(|it| it.from));
-        for source in sources.iter().filter(|id| facts.reading(id).is_some_and(Reading::is_full_cache)) {
+        for source in sources
+            .iter()
+            .filter(|id| self.cluster.node(id).is_some_and(|it| it.shows(Reading::is_full_cache)))
+        {
             self.notes.evicts = true;
             self.notes.warnings.push(format!(
                 "{} is nearly full. It can evict keys for the buffers of each client, also of this plan and of the move",
@@ -222,13 +212,7 @@ impl<'a> Moves<'a> {
         }
         if let (Ok(atomic), Strategy::Auto | Strategy::Atomic) = (&self.atomic, self.wanted) {
             by_way.atomic = unforwarded::check(survey, &self.cluster, self.moves, *atomic)?;
-            handover::check(
-                survey,
-                (&self.cluster, facts, &ready),
-                self.moves,
-                limits.faults,
-                &mut by_way.atomic,
-            )?;
+            handover::check(survey, (&self.cluster, &ready), self.moves, limits.faults, &mut by_way.atomic)?;
         }
         self.notes.conditions.extend(self.terms.accepted.waive(&mut ready));
         // A job must look for old keys itself then, because they would crash its target.
@@ -246,7 +230,7 @@ impl<'a> Moves<'a> {
     }
 
     /// Like [`Self::plan`], without the checks that ask a node.
-    pub(super) fn plan_saved(mut self, survey: &mut Survey, limits: &Limits) -> io::Result<Report> {
+    pub(super) fn plan_saved(mut self, survey: &mut Survey, limits: &Limits) -> Result<Report> {
         let takes_part = |master| self.moves.iter().any(|it| it.from == master || it.to == master);
         let failed = self.cluster.nodes.iter().find(|n| n.is_down && n.master.is_some_and(takes_part));
         if let Some(replica) = failed.filter(|_| self.atomic == Ok(Atomic::HandOver)) {
@@ -255,7 +239,7 @@ impl<'a> Moves<'a> {
         let mut by_way = ByWay::default();
         handover::check(
             survey,
-            (&self.cluster, &Facts::default(), &Default::default()),
+            (&self.cluster, &Default::default()),
             self.moves,
             limits.faults,
             &mut by_way.atomic,
@@ -264,7 +248,7 @@ impl<'a> Moves<'a> {
     }
 
     /// Returns the report of the way that is taken, with its atomic migration.
-    fn explore(&self, by_way: &ByWay, limits: &Limits) -> io::Result<(Report, Option<Atomic>)> {
+    fn explore(&self, by_way: &ByWay, limits: &Limits) -> Result<(Report, Option<Atomic>)> {
         // Reads refuse no move.
         if !self.compares() {
             return self.choose_way(by_way, limits);
@@ -280,7 +264,7 @@ impl<'a> Moves<'a> {
         Ok((report, atomic))
     }
 
-    fn choose_way(&self, by_way: &ByWay, limits: &Limits) -> io::Result<(Report, Option<Atomic>)> {
+    fn choose_way(&self, by_way: &ByWay, limits: &Limits) -> Result<(Report, Option<Atomic>)> {
         let asked = Some(self.wanted).filter(|wanted| *wanted != Strategy::Auto);
         let fixed = asked.or(self.tool.usual_way());
         let atomic = self.atomic.as_ref().ok().copied();
@@ -331,7 +315,7 @@ impl<'a> Moves<'a> {
     }
 
     /// Adds to the error of some obstacles the options with which the slots move in spite of them.
-    fn with_way_past(&self, error: io::Error, by_way: &ByWay) -> io::Error {
+    fn with_way_past(&self, error: Error, by_way: &ByWay) -> Error {
         let Some(mut risks) = self.to_pass.filter(|_| self.tool == Tool::Slotproof) else { return error };
         let is_atomic = self.wanted == Strategy::Atomic;
         let own = if is_atomic { &by_way.atomic } else { &by_way.key_by_key };
@@ -345,18 +329,11 @@ impl<'a> Moves<'a> {
         let hands_over = self.atomic == Ok(Atomic::HandOver) && self.wanted != Strategy::KeyByKey;
         let is_free = hands_over && by_way.atomic.losses.is_empty() || self.is_guarded() && !is_atomic;
         let crashes = if is_free { "" } else { " --accept-crashes" };
-        io::Error::other(format!(
-            "{error}\nWith --accept-risk {risks}{crashes} the slots are moved nevertheless."
-        ))
+        failed(format!("{error}\nWith --accept-risk {risks}{crashes} the slots are moved nevertheless."))
     }
 
     /// Explores the way that the program takes in any case. The other one gets only what is known without a search.
-    fn usual_way(
-        &self,
-        way: Strategy,
-        by_way: &ByWay,
-        limits: &Limits,
-    ) -> io::Result<(Report, Option<Atomic>)> {
+    fn usual_way(&self, way: Strategy, by_way: &ByWay, limits: &Limits) -> Result<(Report, Option<Atomic>)> {
         let (atomic, other, of_other) = match way {
             Strategy::Atomic => (self.atomic.as_ref().ok().copied(), Strategy::KeyByKey, &by_way.key_by_key),
             _ => (None, Strategy::Atomic, &by_way.atomic),
@@ -416,7 +393,7 @@ impl<'a> Moves<'a> {
         }))
     }
 
-    fn one_way(&self, atomic: Option<Atomic>, by_way: &ByWay, limits: &Limits) -> io::Result<Report> {
+    fn one_way(&self, atomic: Option<Atomic>, by_way: &ByWay, limits: &Limits) -> Result<Report> {
         let way = Way { tool: self.tool, atomic, ..Way::default() };
         // No result of a crash stops a guarded move, so its command explores none.
         let skips_crashes = !self.compares() && atomic.is_none() && self.is_guarded();

@@ -1,14 +1,12 @@
 //! Plans a change from saved views. They show neither keys nor settings, so **such a plan can find a
 //! loss, and is never SAFE**.
 
-use std::io;
-
-use super::cluster::Cluster;
 use super::exposure::Exposure;
 use super::notes::Notes;
 use super::server::Server;
-use super::snapshot::{Facts, Snapshot};
+use super::snapshot::Snapshot;
 use crate::admin::manager::{SavedViews, Survey};
+use crate::admin::{Result, failed};
 
 /// A cluster that is known only from saved views.
 #[derive(Clone, Debug, Default)]
@@ -24,11 +22,9 @@ pub struct SavedCluster {
 
 impl SavedCluster {
     /// Returns what a live cluster would be asked for.
-    pub(super) fn read(&self) -> io::Result<(Survey, Cluster, Notes)> {
+    pub(super) fn read(&self) -> Result<(Survey, Snapshot, Notes)> {
         if self.views.views().is_empty() {
-            return Err(io::Error::other(
-                "a plan needs CLUSTER NODES or nodes.conf: --cluster check shows no epochs",
-            ));
+            return Err(failed("a plan needs CLUSTER NODES or nodes.conf: --cluster check shows no epochs"));
         }
         let survey = self.views.survey(self.entry.as_deref())?;
         let server = self.server.clone().unwrap_or_else(|| Server::new(|_| None, None));
@@ -39,8 +35,7 @@ impl SavedCluster {
             None => "settings, and the server: name it, as in --server valkey-9.1.0".into(),
         });
         let not_tried = vec!["nodes that differ from each other in their programs or settings".into()];
-        let cluster = Cluster { snapshot, ..Cluster::default() };
-        let exposure = Exposure::of(&cluster, &Facts::default());
-        Ok((survey, cluster, Notes { cannot_tell, not_tried, exposure, ..Notes::default() }))
+        let exposure = Exposure::of(&snapshot, &survey.access);
+        Ok((survey, snapshot, Notes { cannot_tell, not_tried, exposure, ..Notes::default() }))
     }
 }

@@ -14,13 +14,14 @@ use super::laboratory::Laboratory;
 use super::notes::Notes;
 use super::settings::Settings;
 use super::slots::{Pair, pairs};
+use super::snapshot::Snapshot;
 use super::trial::{Round, Trial};
 use super::*;
 use crate::admin::manager::{Seen, set_of};
 
 /// Returns a cluster in which all nodes agree. Each master has its slots and an epoch, and each
 /// replica follows a master.
-pub(super) fn cluster(masters: &[(std::ops::Range<u16>, u64)], replicas: &[usize], rules: &str) -> Cluster {
+pub(super) fn cluster(masters: &[(std::ops::Range<u16>, u64)], replicas: &[usize], rules: &str) -> Snapshot {
     let id = |n: usize| format!("{n:040x}").parse::<NodeId>().expect("a name");
     let nodes: Vec<(Option<usize>, SlotSet, u64)> = masters
         .iter()
@@ -52,10 +53,11 @@ pub(super) fn cluster(masters: &[(std::ops::Range<u16>, u64)], replicas: &[usize
         no_failover: false,
         is_volatile: false,
         is_down: false,
+        settings: Settings::defaults(),
+        reading: None,
+        policy: Default::default(),
     };
-    let snapshot = Snapshot { nodes: nodes.iter().enumerate().map(node).collect() };
-    let settings = snapshot.nodes.iter().map(|n| (n.id, Settings::defaults())).collect();
-    Cluster { snapshot, settings, ..Cluster::default() }
+    Snapshot::of(nodes.iter().enumerate().map(node).collect())
 }
 
 /// Longer than any machine needs, so that a verdict does not depend on its speed.
@@ -66,7 +68,7 @@ const ONE_POWER_FAILURE: Faults = Faults { crashes: 0, power_failures: 1, cuts: 
 const ONE_CUT: Faults = Faults { crashes: 0, power_failures: 0, cuts: 1 };
 
 /// The first slots move from the first master to the second.
-fn pair(snapshot: &Cluster, slots: u16) -> Pair {
+fn pair(snapshot: &Snapshot, slots: u16) -> Pair {
     let (from, to) = (snapshot.nodes[0].id, snapshot.nodes[1].id);
     let moves: Vec<Move> = (0..slots).map(|slot| Move { slot, from, to }).collect();
     pairs(&moves).remove(0)
@@ -142,7 +144,6 @@ fn names_matter_only_for_nodes_that_take_new_epochs() {
             .iter_mut()
             .for_each(|seen| (seen.id, seen.master) = (renamed(seen.id), seen.master.map(renamed)));
     }
-    snapshot.settings = snapshot.nodes.iter().map(|n| (n.id, Settings::defaults())).collect();
     let [by_role, by_name] = [true, false].map(|by_role| {
         let mut pair = pair(&snapshot, 10);
         pair.by_role = by_role;
@@ -172,14 +173,18 @@ fn many_pairs_of_masters_have_few_worlds() {
 }
 
 /// Plans a reshard of the first slots from the first master to the second.
-fn planned(snapshot: &Cluster, slots: u16, by: By, faults: Faults) -> Answer {
+fn settings(snapshot: &mut Snapshot, id: NodeId) -> &mut Settings {
+    &mut snapshot.nodes.iter_mut().find(|it| it.id == id).expect("a node").settings
+}
+
+fn planned(snapshot: &Snapshot, slots: u16, by: Tool, faults: Faults) -> Answer {
     let limits = Limits { faults, by, time: UNLIMITED };
     let part = Box::new(pair(snapshot, slots));
     let report = study::answer(
         snapshot,
         "10.0.0.1:7000",
         &[part],
-        (&limits, Way { tool: by.into(), ..Way::default() }),
+        (&limits, Way { tool: by, ..Way::default() }),
         Notes::default(),
     );
     report.unwrap_or_else(|e| panic!("{e}")).answer
@@ -190,19 +195,19 @@ fn an_order_that_loses_a_slot_is_found_and_a_better_one() {
     // Source and target both have the greatest epoch, so the claim of the target is not newer
     // (H08).
     let snapshot = cluster(&[(0..1000, 9), (1000..2000, 9), (2000..3000, 1)], &[], "redis_7_0");
-    let answer = planned(&snapshot, 10, By::RedisCli, Faults::default());
+    let answer = planned(&snapshot, 10, Tool::RedisCli, Faults::default());
     assert!(!answer.safe && answer.without_faults == Harm::KeyLost, "{answer}");
     assert!(answer.remedies.iter().any(|r| r.text.contains("slotproof cluster")), "{answer}");
     let text = answer.to_string();
     assert!(text.contains("NOT SAFE, even without a fault") && text.contains("10.0.0.1:7001"), "{text}");
     assert!(!text.contains("node_"), "{text}");
-    let answer = planned(&snapshot, 10, By::Slotproof, Faults::default());
+    let answer = planned(&snapshot, 10, Tool::Slotproof, Faults::default());
     assert!(answer.safe && answer.complete, "{answer}");
 }
 
 #[test]
 fn a_reshard_without_replicas_survives_a_crash() {
-    let answer = planned(&cluster(&masters(50), &[], "redis_7_0"), 10, By::Slotproof, ONE_CRASH);
+    let answer = planned(&cluster(&masters(50), &[], "redis_7_0"), 10, Tool::Slotproof, ONE_CRASH);
     assert!(answer.safe && answer.complete, "{answer}");
     assert!(
         answer.to_string().starts_with("The cluster of 10.0.0.1:7000: 50 nodes, 50 masters with slots"),
@@ -215,7 +220,7 @@ fn a_reshard_without_replicas_survives_a_crash() {
 #[test]
 #[ignore = "slow"]
 fn a_power_failure_can_undo_a_move_of_redis() {
-    let of = |rules| planned(&cluster(&masters(3), &[], rules), 10, By::Slotproof, ONE_POWER_FAILURE);
+    let of = |rules| planned(&cluster(&masters(3), &[], rules), 10, Tool::Slotproof, ONE_POWER_FAILURE);
     let answer = of("redis_7_0");
     assert!(answer.without_faults < Harm::Unreachable, "{answer}");
     let text = answer.to_string();
@@ -240,9 +245,9 @@ fn a_power_failure_can_undo_a_move_of_redis() {
 fn a_power_failure_can_undo_a_later_slot_only() {
     let mut snapshot = cluster(&masters(3), &[], "hardened");
     snapshot.nodes[1].server = cluster(&masters(1), &[], "redis_7_0").nodes[0].server.clone();
-    let one = planned(&snapshot, 1, By::Slotproof, ONE_POWER_FAILURE);
+    let one = planned(&snapshot, 1, Tool::Slotproof, ONE_POWER_FAILURE);
     assert!(one.safe && one.complete, "{one}");
-    let two = planned(&snapshot, 2, By::Slotproof, ONE_POWER_FAILURE);
+    let two = planned(&snapshot, 2, Tool::Slotproof, ONE_POWER_FAILURE);
     let unsafe_worlds = two.trials.iter().filter(|t| t.harm() >= Harm::Unreachable);
     let faults: Vec<&str> = unsafe_worlds.map(|t| t.fault.as_str()).collect();
     assert_eq!(faults, ["a node loses power after other slots have moved and restarts at once"], "{two}");
@@ -252,7 +257,7 @@ fn a_power_failure_can_undo_a_later_slot_only() {
 /// client has deleted it.
 #[test]
 fn a_cut_can_break_off_a_migrate() {
-    let answer = planned(&cluster(&masters(3), &[], "redis_7_0"), 10, By::Slotproof, ONE_CUT);
+    let answer = planned(&cluster(&masters(3), &[], "redis_7_0"), 10, Tool::Slotproof, ONE_CUT);
     assert!(answer.complete && answer.without_faults < Harm::KeyReturns, "{answer}");
     assert!(answer.with_faults >= Harm::KeyReturns, "{answer}");
     let text = answer.to_string();
@@ -274,7 +279,7 @@ const TWO_CRASHES: Faults = Faults { crashes: 2, ..ONE_CRASH };
 #[test]
 #[ignore = "long: 15 s"]
 fn a_reshard_without_replicas_survives_two_crashes() {
-    let answer = planned(&cluster(&masters(3), &[], "redis_7_0"), 10, By::Slotproof, TWO_CRASHES);
+    let answer = planned(&cluster(&masters(3), &[], "redis_7_0"), 10, Tool::Slotproof, TWO_CRASHES);
     assert!(answer.safe && answer.complete, "{answer}");
     let text = answer.to_string();
     assert!(
@@ -284,7 +289,7 @@ fn a_reshard_without_replicas_survives_two_crashes() {
 }
 
 /// Returns the worlds of a reshard in which exactly these crashes happen, one thing at a time.
-fn worlds_with(snapshot: &Cluster, kinds: &[Kind]) -> Vec<Trial> {
+fn worlds_with(snapshot: &Snapshot, kinds: &[Kind]) -> Vec<Trial> {
     let faults = Faults { crashes: kinds.len() as u8, ..ONE_CRASH };
     let mut trials = pair(snapshot, 10).trials(snapshot, faults, &Way::default());
     trials.retain(|it| {
@@ -333,8 +338,8 @@ fn the_file_of_each_world_reads_back_as_that_world() {
     snapshot.nodes[2].view.pop();
     snapshot.nodes[2].view[3].flags = Flags::MASTER.with(Flags::PFAIL);
     snapshot.nodes[4].no_failover = true;
-    snapshot.settings.remove(&other);
-    snapshot.settings.get_mut(&replica).expect("a node").set("cluster-replica-validity-factor", "0");
+    *settings(&mut snapshot, other) = Settings::default();
+    settings(&mut snapshot, replica).set("cluster-replica-validity-factor", "0");
     let parts: [(&dyn Part, _); 4] = [
         (&pair(&snapshot, 10), None),
         (&pair(&snapshot, 10), Some(Atomic::Valkey)),
@@ -420,7 +425,7 @@ fn a_loss_by_two_crashes_is_laid_to_the_change_only_if_it_needs_the_change() {
 #[test]
 fn a_loss_that_the_verdict_leaves_out_hides_no_value_of_an_unknown_directive() {
     let mut snapshot = cluster(&masters(3), &[1], "hardened");
-    snapshot.settings.values_mut().for_each(|it| it.set("cluster-require-full-coverage", "?"));
+    snapshot.nodes.iter_mut().for_each(|it| it.settings.set("cluster-require-full-coverage", "?"));
     let world = worlds_with(&snapshot, &[("target", End::Death), ("target's", End::Death)]).remove(0);
     let trials = studied(&snapshot, |_| vec![world.clone()]).answer.trials;
     let results = trials.iter().map(|it| (it.cause, it.scenario.contains("require_full_coverage = false")));
@@ -446,7 +451,7 @@ fn a_new_master_is_replaced_before_it_has_a_slot_if_the_rules_allow_it() {
 #[test]
 fn no_failover_removes_no_crash_from_the_search() {
     let mut snapshot = cluster(&masters(5), &[0, 1], "redis_7_0");
-    let deaths = |snapshot: &Cluster| {
+    let deaths = |snapshot: &Snapshot| {
         let trials = pair(snapshot, 10).trials(snapshot, ONE_CRASH, &Way::default());
         let of_pair = |it: &Trial| matches!(it.crashes[..], [("source" | "target", End::Death)]);
         trials.into_iter().filter(of_pair).map(|it| it.scenario).collect::<Vec<_>>()
@@ -458,7 +463,7 @@ fn no_failover_removes_no_crash_from_the_search() {
 
 #[test]
 fn the_headline_names_a_deleted_key_that_comes_back() {
-    let answer = planned(&cluster(&masters(3), &[], "redis_7_0"), 10, By::Slotproof, ONE_CUT);
+    let answer = planned(&cluster(&masters(3), &[], "redis_7_0"), 10, Tool::Slotproof, ONE_CUT);
     let headline = answer.headline(&Notes::default());
     assert!(answer.safe && headline.contains(Harm::KeyReturns.noun()), "{headline}");
 }
@@ -488,27 +493,27 @@ fn a_migration_that_never_runs_is_not_called_safe() {
 struct Chosen([Vec<Trial>; 2]);
 
 impl Part for Chosen {
-    fn sentence(&self, _: &Cluster) -> String {
+    fn sentence(&self, _: &Snapshot) -> String {
         String::new()
     }
 
-    fn trials(&self, _: &Cluster, _: Faults, way: &Way) -> Vec<Trial> {
+    fn trials(&self, _: &Snapshot, _: Faults, way: &Way) -> Vec<Trial> {
         self.0[usize::from(way.rules.is_some())].clone()
     }
 
-    fn other_ways(&self, snapshot: &Cluster, way: &Way) -> Vec<(String, Way)> {
+    fn other_ways(&self, snapshot: &Snapshot, way: &Way) -> Vec<(String, Way)> {
         Vec::from_iter(part::hardened(snapshot, way))
     }
 
-    fn left_out(&self, _: &Cluster, _: u8, _: &Way) -> Vec<&'static str> {
+    fn left_out(&self, _: &Snapshot, _: u8, _: &Way) -> Vec<&'static str> {
         Vec::new()
     }
 }
 
 /// Returns the report of a plan that has only these worlds.
-fn studied(snapshot: &Cluster, worlds: impl Fn(&Way) -> Vec<Trial>) -> Report {
+fn studied(snapshot: &Snapshot, worlds: impl Fn(&Way) -> Vec<Trial>) -> Report {
     let part = Chosen([None, Some("hardened")].map(|rules| worlds(&Way { rules, ..Way::default() })));
-    let limits = Limits { faults: ONE_CRASH, by: By::Slotproof, time: UNLIMITED };
+    let limits = Limits { faults: ONE_CRASH, by: Tool::Slotproof, time: UNLIMITED };
     study::answer(snapshot, "", &[Box::new(part)], (&limits, Way::default()), Notes::default())
         .expect("a plan")
 }
@@ -585,8 +590,8 @@ fn each_kind_of_replica_comes_first_in_some_lineup() {
     let mut snapshot = cluster(&masters(3), &[0, 0, 0], "redis_7_0");
     assert_eq!(snapshot.lineups().0.len(), 1);
     let [master, usual, other] = [0, 3, 5].map(|n| snapshot.nodes[n].id);
-    snapshot.settings.get_mut(&other).expect("a node").set("cluster-replica-validity-factor", "0");
-    let first = |lineup: &Cluster| lineup.replica_of(&master).map(|n| n.id);
+    settings(&mut snapshot, other).set("cluster-replica-validity-factor", "0");
+    let first = |lineup: &Snapshot| lineup.replica_of(&master).map(|n| n.id);
     let chosen: std::collections::BTreeSet<_> = snapshot.lineups().0.iter().filter_map(first).collect();
     assert_eq!(chosen, [usual, other].into());
 }

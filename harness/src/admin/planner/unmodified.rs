@@ -2,14 +2,14 @@
 //! full stop.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 
 use slotproof_model::{NodeId, key_slot};
 
-use super::cluster::Cluster;
-use crate::admin::manager::{Survey, counted, quote};
-use crate::admin::observe::Reading;
-use crate::admin::reshard::{Checked, Claim, Move};
+use super::snapshot::Snapshot;
+use crate::admin::Result;
+use crate::admin::manager::{Move, Survey, counted, quote};
+use crate::admin::observe::{Checked, Reading};
+use crate::admin::reshard::Claim;
 
 /// Returns a warning if clients read at a replica of a source. With each method, such a replica deletes
 /// a moved key before it redirects its readers.
@@ -18,9 +18,9 @@ use crate::admin::reshard::{Checked, Claim, Move};
 /// When a replica stops answering.
 pub(super) fn reads_at_replicas(
     survey: &mut Survey,
-    cluster: &Cluster,
+    cluster: &Snapshot,
     moves: &[Move],
-) -> io::Result<Option<String>> {
+) -> Result<Option<String>> {
     let sources = BTreeSet::from_iter(moves.iter().map(|it| it.from));
     let replicas = cluster.nodes.iter().filter(|node| node.master.is_some_and(|id| sources.contains(&id)));
     let mut read = Vec::new();
@@ -49,7 +49,7 @@ pub(super) fn oversized_values(
     survey: &mut Survey,
     moves: &[Move],
     checked: &Checked,
-) -> io::Result<Vec<String>> {
+) -> Result<Vec<String>> {
     // Only a target with a replica needs a journal.
     let targets = BTreeSet::from_iter(moves.iter().map(|it| it.to));
     let followed = BTreeSet::from_iter(targets.into_iter().filter(|id| survey.replicas_of(id) > 0));

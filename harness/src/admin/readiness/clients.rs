@@ -2,15 +2,15 @@
 //! brings these along, and replication brings only the functions.
 
 use std::collections::BTreeMap;
-use std::io;
 
-use super::answer::{Lack, Weight};
 use super::context::Check;
 use super::nodes::Node;
 use super::users::{Missing, User};
-use crate::admin::manager::info::{Told, refusal};
+use crate::admin::Result;
+use crate::admin::client::info::{Told, refusal};
+use crate::admin::client::short;
+use crate::admin::findings::{Kind, Weight};
 use crate::admin::observe::{Commands, Reading, described};
-use crate::admin::reshard::short;
 use crate::admin::resp::Value;
 
 /// Commands whose use does not show that a client needs them. Libraries try those of CLIENT and ignore an
@@ -22,17 +22,17 @@ const ONLY_USER: &str = "user default on nopass ~* &* +@all";
 
 /// A list that is compared, and a request that needs the right to read it.
 struct List {
-    lack: Lack,
+    kind: Kind,
     request: &'static [&'static str],
 }
 
-const USERS: List = List { lack: Lack::Users, request: &["ACL", "LIST"] };
-const COMMANDS: List = List { lack: Lack::Commands, request: &["COMMAND", "INFO", "get"] };
-const FUNCTIONS: List = List { lack: Lack::Functions, request: &["FUNCTION", "LIST"] };
+const USERS: List = List { kind: Kind::Users, request: &["ACL", "LIST"] };
+const COMMANDS: List = List { kind: Kind::Commands, request: &["COMMAND", "INFO", "get"] };
+const FUNCTIONS: List = List { kind: Kind::Functions, request: &["FUNCTION", "LIST"] };
 
 impl Check<'_> {
     /// Checks the commands and the users. `weight` is that of a user who would miss something.
-    pub(super) fn serves_clients(&mut self, owner: &Node, node: &Node, weight: Weight) -> io::Result<()> {
+    pub(super) fn serves_clients(&mut self, owner: &Node, node: &Node, weight: Weight) -> Result<()> {
         let (from, name) = (&owner.address, node.name());
         let (used, known) = match self.commands(owner, node)? {
             Ok(both) => both,
@@ -48,7 +48,7 @@ impl Check<'_> {
                  send CONFIG RESETSTAT to {from}",
                 names.to_uppercase().replace('|', " ")
             );
-            self.answer.refuse(Lack::Commands, node.id, text);
+            self.answer.refuse(Kind::Commands, node.id, text);
         }
         let (mut needed, present) = match (self.users(owner)?, self.users(node)?) {
             (Ok(needed), Ok(present)) => (
@@ -84,14 +84,14 @@ impl Check<'_> {
                 let text = format!(
                     "{name} allows some users less than {from} does: {list}. Give them the same rules"
                 );
-                self.answer.add(weight, Lack::Users, node.id, text);
+                self.answer.weigh(weight, Kind::Users, node.id, text);
             }
         }
         Ok(())
     }
 
     /// Checks that a node has each library of functions of the owner, with the same code.
-    pub(super) fn has_functions(&mut self, owner: &Node, node: &Node) -> io::Result<()> {
+    pub(super) fn has_functions(&mut self, owner: &Node, node: &Node) -> Result<()> {
         if has_no_functions(owner) {
             return Ok(());
         }
@@ -103,7 +103,7 @@ impl Check<'_> {
                         "{name} lacks these libraries of functions of {from}, or has other code for them: {names}. \
                          Load them there with FUNCTION LOAD REPLACE"
                     );
-                    self.answer.refuse(Lack::Functions, node.id, text);
+                    self.answer.refuse(Kind::Functions, node.id, text);
                 }
             }
             (Err(why), _) | (_, Err(why)) => {
@@ -131,7 +131,7 @@ impl Check<'_> {
             let text = format!(
                 "{name} lacks these users of {from}: {names}. Their clients could not log in. Add them there"
             );
-            self.answer.add(weight, Lack::Users, node.id, text);
+            self.answer.weigh(weight, Kind::Users, node.id, text);
         }
     }
 
@@ -143,7 +143,7 @@ impl Check<'_> {
         list: &List,
         is_likely: bool,
         [question, why]: [String; 2],
-    ) -> io::Result<()> {
+    ) -> Result<()> {
         let mut is_denied = false;
         let mut is_renamed = false;
         for node in nodes {
@@ -163,12 +163,12 @@ impl Check<'_> {
             false => (Weight::Unknown, format!("{question} ({why})")),
             true => (Weight::Unknown, format!("{question} ({why}; {grant})")),
         };
-        self.answer.add(weight, list.lack, nodes[1].id, text);
+        self.answer.weigh(weight, list.kind, nodes[1].id, text);
         Ok(())
     }
 
     /// Returns the commands that clients of the owner have used, and those of them that the node has.
-    fn commands(&mut self, owner: &Node, node: &Node) -> io::Result<Told<(Commands, Commands)>> {
+    fn commands(&mut self, owner: &Node, node: &Node) -> Result<Told<(Commands, Commands)>> {
         let peer = self.survey.peer(&owner.id)?;
         let used = match Reading::take_sections(peer, &["commandstats"])?.info {
             Ok(counters) => {
@@ -187,7 +187,7 @@ impl Check<'_> {
     }
 
     /// Returns the users of a node, or `None` if its release has no ACL.
-    fn users(&mut self, node: &Node) -> io::Result<Told<Option<BTreeMap<String, User>>>> {
+    fn users(&mut self, node: &Node) -> Result<Told<Option<BTreeMap<String, User>>>> {
         // Elsewhere an unknown command was renamed, and the node may have users.
         let may_lack_acl =
             node.is_before(6) || node.is_slotproof() && node.reading.field("handover_version").is_none();
@@ -198,7 +198,7 @@ impl Check<'_> {
     }
 
     /// Returns the code of each library of a node.
-    fn libraries(&mut self, node: &Node) -> io::Result<Told<BTreeMap<String, String>>> {
+    fn libraries(&mut self, node: &Node) -> Result<Told<BTreeMap<String, String>>> {
         if has_no_functions(node) {
             return Ok(Ok(BTreeMap::new()));
         }

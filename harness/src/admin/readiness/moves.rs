@@ -1,18 +1,20 @@
 //! Checks moves of slots: all of them for a plan, and the next ones directly before they begin.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::time::Duration;
 
 use slotproof_model::NodeId;
 
-use super::answer::{Lack, Readiness, Weight};
 use super::context::{Check, Transfer};
 use super::keys::{ALL, Budget, Effort, FIRST, Keys, THOROUGH};
 use super::nodes::{Node, Nodes};
 use super::room::Filling;
-use crate::admin::manager::{Survey, counted, followers, jobs, ranges_text, set_of};
-use crate::admin::reshard::{Checked, LargeKeys, Move, short};
+use crate::admin::Result;
+use crate::admin::client::short;
+use crate::admin::findings::replicas::followers;
+use crate::admin::findings::{Findings, Kind, Weight};
+use crate::admin::manager::{Move, Survey, counted, jobs, ranges_text, set_of};
+use crate::admin::observe::{Checked, LargeKeys};
 
 /// The greatest numbers of slots and keys that one check clears for a move key by key. They cover a
 /// group of the operator, even if clients add some keys.
@@ -38,11 +40,7 @@ pub(crate) struct NextMove<'a> {
 ///
 /// # Errors
 /// When a node does not answer.
-pub(crate) fn of_moves(
-    survey: &mut Survey,
-    moves: &[Move],
-    effort: Effort,
-) -> io::Result<(Readiness, Checked)> {
+pub(crate) fn of_moves(survey: &mut Survey, moves: &[Move], effort: Effort) -> Result<(Findings, Checked)> {
     let mut slots: BTreeMap<(NodeId, NodeId), Vec<u16>> = BTreeMap::new();
     moves.iter().for_each(|it| slots.entry((it.to, it.from)).or_default().push(it.slot));
     let pairs: BTreeSet<[NodeId; 2]> = slots.keys().map(|&(to, from)| [from, to]).collect();
@@ -51,12 +49,12 @@ pub(crate) fn of_moves(
     check.shards_serve(&pairs);
     check.targets_are_empty(moves)?;
     for master in BTreeSet::from_iter(pairs.iter().flatten()).into_iter().filter_map(|id| nodes.get(id)) {
-        for follower in followers::find(check.survey, master.id, &master.reading) {
+        for follower in followers(check.survey, master.id, &master.reading) {
             let text = format!(
                 "{}. Stop such a node: it prevents a hand-over, and confirms writes although it cannot be elected",
                 follower.text
             );
-            check.answer.warn(Lack::Data, master.id, text);
+            check.answer.warn(Kind::Data, master.id, text);
         }
     }
     let (mut budget, mut transfers) = (Budget::new(slots.len(), FIRST), Vec::new());
@@ -112,10 +110,7 @@ pub(crate) fn of_moves(
 ///
 /// # Errors
 /// When a node stops answering during the check.
-pub(crate) fn of_next_move(
-    survey: &mut Survey,
-    next: NextMove<'_>,
-) -> io::Result<(Readiness, Filling, usize)> {
+pub(crate) fn of_next_move(survey: &mut Survey, next: NextMove<'_>) -> Result<(Findings, Filling, usize)> {
     let NextMove { pair, slots, is_first, .. } = next;
     let mut cleared = 0;
     let nodes = Nodes::of_shards(survey, pair);
@@ -128,12 +123,12 @@ pub(crate) fn of_next_move(
         }
         cleared = check.next_keys(source, target, next)?;
     }
-    let filling = Filling::of(pair, slots, nodes.shard(pair[1]).map(|node| (node.id, &node.reading)));
+    let filling = Filling::of(pair, slots, nodes.shard(pair[1]).map(|node| (node.id, &*node.reading)));
     Ok((check.answer, filling, cleared))
 }
 
 /// Checks only that the shards of these sources and targets are whole, serve, and are in sync.
-pub(crate) fn of_pairs(survey: &mut Survey, pairs: &BTreeSet<[NodeId; 2]>) -> Readiness {
+pub(crate) fn of_pairs(survey: &mut Survey, pairs: &BTreeSet<[NodeId; 2]>) -> Findings {
     let nodes = Nodes::of_shards(survey, pairs.iter().flatten().copied());
     let mut check = Check::new(survey, &nodes);
     check.shards_serve(pairs);
@@ -147,7 +142,7 @@ impl Check<'_> {
         [source, target]: [&'a Node; 2],
         slots: &[u16],
         budget: &mut Budget,
-    ) -> io::Result<Transfer<'a>> {
+    ) -> Result<Transfer<'a>> {
         let peer = self.survey.peer(&source.id)?;
         let node_timeout = peer.directive("cluster-node-timeout")?.and_then(|ms| ms.parse().ok());
         let keys = Keys::examine(peer, source.is_slotproof(), slots, budget)?;
@@ -166,7 +161,7 @@ impl Check<'_> {
     }
 
     /// Checks the keys of a job, or of the next slots key by key. Returns the number of these slots.
-    fn next_keys(&mut self, source: &Node, target: &Node, next: NextMove<'_>) -> io::Result<usize> {
+    fn next_keys(&mut self, source: &Node, target: &Node, next: NextMove<'_>) -> Result<usize> {
         let (pair, has_room) = ([source, target], self.takes_all([source], target));
         if next.is_atomic {
             if !has_room {
@@ -215,7 +210,7 @@ impl Check<'_> {
 
     /// Checks that both masters accept writes, and that the target's shard can serve the clients of the source.
     /// A source that is full can still give keys away.
-    fn takes_clients(&mut self, source: &Node, target: &Node) -> io::Result<()> {
+    fn takes_clients(&mut self, source: &Node, target: &Node) -> Result<()> {
         self.owner_stays = true;
         self.saves(source)?;
         self.has_enough_replicas(source, None)?;
@@ -235,7 +230,7 @@ impl Check<'_> {
 
     /// Checks that no target has keys of a slot before the slot moves there. The worlds of a move begin without
     /// such keys.
-    fn targets_are_empty(&mut self, moves: &[Move]) -> io::Result<()> {
+    fn targets_are_empty(&mut self, moves: &[Move]) -> Result<()> {
         let mut slots: BTreeMap<NodeId, Vec<u16>> = BTreeMap::new();
         moves.iter().for_each(|it| slots.entry(it.to).or_default().push(it.slot));
 
@@ -244,14 +239,14 @@ impl Check<'_> {
             let peer = self.survey.peer(&target)?;
             let held = peer.keys_in_slots(&slots)?;
             if !held.is_empty() {
-                self.answer.refuse(Lack::Data, target, format!(
+                self.answer.refuse(Kind::Data, target, format!(
                 "{name} holds {} of slots that it is to get: {}. After the move clients would find these old keys, also \
                  those that they have deleted. First: slotproof cluster fix {entry}",
                 counted(held.values().copied().fold(0, usize::saturating_add), "key"),
                 short(&ranges_text(&set_of(held.into_keys()))),
             ));
             } else if let hidden @ 1.. = peer.hidden_keys()? {
-                self.answer.refuse(Lack::Data, target, format!(
+                self.answer.refuse(Kind::Data, target, format!(
                 "{name} hides {} of slots that it does not own, and does not show which slots these are. If it gets \
                  such a slot, clients find these old keys. First: slotproof cluster fix {entry}",
                 counted(hidden, "key")

@@ -1,12 +1,13 @@
-//! What nodes report about themselves at the time of a check.
+//! The nodes of a check. They share their readings with the survey, which the check needs for its requests.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
+use std::sync::Arc;
 
 use slotproof_model::{Flags, NodeId};
 
 use crate::admin::manager::{Member, Survey, jobs};
 use crate::admin::observe::Reading;
+use crate::admin::{Result, failed};
 
 /// A node that has just answered.
 pub(super) struct Node {
@@ -15,20 +16,20 @@ pub(super) struct Node {
     pub(super) master: Option<NodeId>,
     /// Whether it has `cluster-replica-no-failover yes`.
     pub(super) no_failover: bool,
-    pub(super) reading: Reading,
+    pub(super) reading: Arc<Reading>,
 }
 
 /// The nodes of a check, without those that do not answer.
 pub(super) struct Nodes(BTreeMap<NodeId, Node>);
 
 impl Node {
-    fn read(member: &mut Member) -> Option<Self> {
+    fn of(member: &Member) -> Option<Self> {
         Some(Self {
             id: member.id,
             address: member.address(),
             master: member.master.filter(|_| !member.is_master()),
             no_failover: member.flags.any(Flags::NOFAILOVER),
-            reading: Reading::take(&mut member.peer).ok().filter(|reading| !reading.is_busy)?,
+            reading: member.facts.reading.clone().filter(|reading| !reading.is_busy)?,
         })
     }
 
@@ -69,8 +70,14 @@ impl Node {
 impl Nodes {
     /// Asks these members.
     pub(super) fn read(survey: &mut Survey, ids: &BTreeSet<NodeId>) -> Self {
-        let members = survey.members.iter_mut().filter(|member| ids.contains(&member.id));
-        Self(members.filter_map(Node::read).map(|node| (node.id, node)).collect())
+        // A member that does not answer has no reading afterwards.
+        survey.members.iter_mut().filter(|it| ids.contains(&it.id)).for_each(|it| drop(it.read_state()));
+        Self::of(survey.members.iter().filter(|it| ids.contains(&it.id)))
+    }
+
+    /// Takes the last readings of these members.
+    pub(super) fn of<'a>(members: impl IntoIterator<Item = &'a Member>) -> Self {
+        Self(members.into_iter().filter_map(Node::of).map(|node| (node.id, node)).collect())
     }
 
     /// Asks these nodes and their replicas.
@@ -84,8 +91,8 @@ impl Nodes {
     }
 
     /// Returns a node without which the check cannot go on.
-    pub(super) fn needed(&self, survey: &Survey, id: &NodeId) -> io::Result<&Node> {
-        self.get(id).ok_or_else(|| io::Error::other(format!("{} does not answer", jobs::called(survey, id))))
+    pub(super) fn needed(&self, survey: &Survey, id: &NodeId) -> Result<&Node> {
+        self.get(id).ok_or_else(|| failed(format!("{} does not answer", jobs::called(survey, id))))
     }
 
     pub(super) fn replicas_of(&self, master: NodeId) -> impl Iterator<Item = &Node> {

@@ -3,17 +3,16 @@
 //! **A sample never lets a slot open.** Either the whole memory of the source fits, or each key of
 //! the slot is measured first.
 
-use std::io;
-
 use slotproof_model::NodeId;
 
-use super::answer::{Lack, Reason, Weight};
-use super::context::{Check, Transfer, bytes};
+use super::context::{Check, Transfer};
 use super::keys::{AGAIN, ALL, BRIEF, Budget, Effort, Keys};
 use super::nodes::Node;
-use crate::admin::manager::{Survey, counted};
+use crate::admin::Result;
+use crate::admin::client::{Peer, short};
+use crate::admin::findings::{Finding, Kind};
+use crate::admin::manager::{Move, Survey, bytes, counted};
 use crate::admin::observe::{Memory, Reading};
-use crate::admin::reshard::{Move, Peer, short};
 
 /// The tables of the target grow too. So this part is added: a tenth.
 const MARGIN: u64 = 10;
@@ -36,7 +35,7 @@ const ENCODINGS: [&str; 8] = [
 impl Check<'_> {
     /// Checks that the estimate holds at a target of Valkey or Redis that can evict. A job has no batches between
     /// which the tool could stop.
-    pub(super) fn keys_keep_their_size(&mut self, incoming: &[Transfer<'_>]) -> io::Result<()> {
+    pub(super) fn keys_keep_their_size(&mut self, incoming: &[Transfer<'_>]) -> Result<()> {
         let sizes = incoming.iter().map(|it| size(&it.keys, &it.source.reading).unwrap_or(u64::MAX));
         let most = sizes.fold(0, u64::saturating_add).saturating_mul(MAX_GROWTH);
         for Transfer { source, target, .. } in incoming.iter().filter(|it| it.keys.count > 0) {
@@ -57,7 +56,7 @@ impl Check<'_> {
                         "whether {to} evicts keys during a job, because its {name} differs from that of {from} \
                          (set the same value, or use --migration key-by-key)"
                     );
-                    self.answer.doubt(Lack::Growth, target.id, question);
+                    self.answer.doubt(Kind::Growth, target.id, question);
                     break;
                 }
             }
@@ -106,7 +105,7 @@ impl Check<'_> {
         else {
             let question =
                 format!("whether the keys fit into maxmemory of {name}, because INFO memory is missing");
-            return self.answer.doubt(Lack::Room, node.id, question);
+            return self.answer.doubt(Kind::Room, node.id, question);
         };
         let policy = node.reading.field("maxmemory_policy").unwrap_or("an unknown policy");
         let (what, effect, advice) = if has_maxmemory {
@@ -122,8 +121,8 @@ impl Check<'_> {
         } else {
             ("the memory of its machine", "run out of memory".to_string(), "Add memory there")
         };
-        let lack = if node.reading.evicts() == Some(true) { Lack::Eviction } else { Lack::Room };
-        let accept = if lack == Lack::Eviction && self.owner_stays {
+        let kind = if node.reading.evicts() == Some(true) { Kind::Eviction } else { Kind::Room };
+        let accept = if kind == Kind::Eviction && self.owner_stays {
             "accept that with --accept-evictions, "
         } else {
             ""
@@ -131,13 +130,13 @@ impl Check<'_> {
         if needed == 0 && used > limit {
             let (used, limit) = (bytes(used), bytes(limit));
             let text = format!("{name} uses {used} of {limit} ({what}). It would {effect}. {advice}");
-            self.answer.refuse(lack, node.id, text);
+            self.answer.refuse(kind, node.id, text);
         } else if used.saturating_add(needed) > limit {
             let (amount, verb, measure) = match is_measured {
                 true => ("about", "would", ""),
                 false => ("up to", "could", "allow MEMORY USAGE at the sources, "),
             };
-            self.answer.refuse(lack, node.id, format!(
+            self.answer.refuse(kind, node.id, format!(
                 "the keys need {amount} {}, and {name} has {} free of {} ({what}). It {verb} {effect}. {advice}, {accept}{measure}or \
                  move fewer slots",
                 bytes(needed),
@@ -170,7 +169,7 @@ impl<'a> Receiver<'a> {
     ///
     /// # Errors
     /// When the master does not answer.
-    pub(crate) fn read(master: &mut Peer, slots: &'a [u16]) -> io::Result<Option<Self>> {
+    pub(crate) fn read(master: &mut Peer, slots: &'a [u16]) -> Result<Option<Self>> {
         let reading = Reading::of_info(master)?;
         let arrived =
             (reading.evicts() == Some(true)).then(|| measured(master, &reading, slots, BRIEF)).transpose()?;
@@ -181,7 +180,7 @@ impl<'a> Receiver<'a> {
     ///
     /// # Errors
     /// When the holder does not answer.
-    pub(crate) fn evicts_for(&self, holder: &mut Peer) -> io::Result<bool> {
+    pub(crate) fn evicts_for(&self, holder: &mut Peer) -> Result<bool> {
         let held = Reading::of_info(holder)?.number("used_memory");
         let effort = if held.is_some_and(|all| has_free(&self.reading, all)) { BRIEF } else { ALL };
         let needed = still_needed(holder, self.slots, &self.arrived, effort)?;
@@ -190,14 +189,14 @@ impl<'a> Receiver<'a> {
 }
 
 /// Returns the bytes that the keys of a holder will take beside those that have `arrived`.
-fn still_needed(holder: &mut Peer, slots: &[u16], arrived: &Keys, effort: Effort) -> io::Result<u64> {
+fn still_needed(holder: &mut Peer, slots: &[u16], arrived: &Keys, effort: Effort) -> Result<u64> {
     let own = Reading::of_info(holder)?;
     let keys = measured(holder, &own, slots, effort)?;
     let at_target = arrived.average().unwrap_or(0).saturating_mul(keys.count as u64);
     Ok(if keys.count == 0 { 0 } else { size(&keys, &own).unwrap_or(u64::MAX).max(at_target) })
 }
 
-fn measured(node: &mut Peer, reading: &Reading, slots: &[u16], effort: Effort) -> io::Result<Keys> {
+fn measured(node: &mut Peer, reading: &Reading, slots: &[u16], effort: Effort) -> Result<Keys> {
     Keys::examine(node, reading.is_slotproof(), slots, &mut Budget::new(1, effort))
 }
 
@@ -281,7 +280,7 @@ impl Filling {
 
     /// Measures the nodes after a batch of keys. Returns an obstacle if further keys may not fit. A node that
     /// does not answer is left to the recipe of the move, and to the next check.
-    pub(crate) fn measure(&mut self, survey: &mut Survey) -> Option<Reason> {
+    pub(crate) fn measure(&mut self, survey: &mut Survey) -> Option<Finding> {
         let mut full = None;
         let mut levels = std::mem::take(&mut self.levels);
         levels.retain_mut(|level| {
@@ -299,7 +298,7 @@ impl Filling {
                 let (name, used, limit) = (survey.called(&level.node), bytes(used), bytes(limit));
                 let evicted = if has_evicted { ", has evicted keys" } else { "" };
                 let text = format!("{name} uses {used} of {limit} (maxmemory){evicted}, and further keys may not fit. Raise maxmemory there");
-                full = Some(Reason { weight: Weight::Obstacle, lack: Lack::Room, node: level.node, text });
+                full = Some(Finding::new(Kind::Room, &[level.node], text));
             }
             true
         });

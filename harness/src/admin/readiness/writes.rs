@@ -1,15 +1,15 @@
 //! Finds the reasons for which a node refuses or holds the writes of clients.
 
-use std::io;
 use std::time::Duration;
 
-use super::answer::Lack;
-use super::context::{Check, bytes};
+use super::context::Check;
 use super::nodes::Node;
-use crate::admin::manager::counted;
-use crate::admin::manager::info::{directive, refusal};
+use crate::admin::Result;
+use crate::admin::client::info::{directive, refusal};
+use crate::admin::client::{Access, Peer};
+use crate::admin::findings::Kind;
+use crate::admin::manager::{bytes, counted};
 use crate::admin::observe::Memory;
-use crate::admin::reshard::{Access, Peer};
 use crate::admin::resp::Value;
 
 /// The fields of INFO without which a refusal could go unnoticed.
@@ -37,42 +37,42 @@ impl Check<'_> {
         match node.reading.is_cluster_up() {
             Some(true) => {}
             Some(false) => {
-                self.answer.refuse(Lack::Down, id, format!("{name} says that the cluster is down"))
+                self.answer.refuse(Kind::ClusterDown, id, format!("{name} says that the cluster is down"))
             }
             None => self.answer.doubt(
-                Lack::Fields,
+                Kind::Fields,
                 id,
                 format!("whether {name} serves: it shows no cluster_state"),
             ),
         }
         if node.is_master() && node.reading.is_loading() == Some(true) {
-            self.answer.refuse(Lack::Paused, id, format!("{name} is loading its data (LOADING)"));
+            self.answer.refuse(Kind::Paused, id, format!("{name} is loading its data (LOADING)"));
         }
         if node.reading.is_paused() == Some(true) {
-            self.answer.refuse(Lack::Paused, id, format!("{name} has paused its writes (paused_actions)"));
+            self.answer.refuse(Kind::Paused, id, format!("{name} has paused its writes (paused_actions)"));
         }
     }
 
     /// Checks that the disk of a node lets it write.
-    pub(super) fn saves(&mut self, node: &Node) -> io::Result<()> {
+    pub(super) fn saves(&mut self, node: &Node) -> Result<()> {
         let (id, name) = (node.id, node.name());
         if let Some(field) = FIELDS.iter().find(|field| node.reading.field(field).is_none()) {
             self.answer.doubt(
-                Lack::Fields,
+                Kind::Fields,
                 id,
                 format!("whether {name} accepts writes: INFO shows no {field}"),
             );
         }
         if node.reading.says("aof_last_write_status", "err") && node.reading.has_aof() != Some(false) {
             let text = format!("{name} refuses writes (MISCONF): it cannot write its append-only file");
-            self.answer.refuse(Lack::Writes, id, text);
+            self.answer.refuse(Kind::RefusedWrites, id, text);
         } else if node.reading.says("rdb_last_bgsave_status", "err") {
             // Several directives decide what follows. A node that refuses writes for it refuses PING too.
             match self.survey.peer(&id)?.call(&["PING"])? {
                 Value::Status(_) => {}
                 Value::Error(e) if e.starts_with("MISCONF") => {
                     let text = format!("{name} refuses writes (MISCONF): its last snapshot has failed");
-                    self.answer.refuse(Lack::Writes, id, text);
+                    self.answer.refuse(Kind::RefusedWrites, id, text);
                 }
                 _ if directive(self.survey.peer(&id)?, "stop-writes-on-bgsave-error")?.as_deref()
                     == Ok("no") => {}
@@ -81,7 +81,7 @@ impl Check<'_> {
                     let why = refusal(&other);
                     let question =
                         format!("whether {name} accepts writes after its failed snapshot (PING: {why})");
-                    self.answer.doubt(Lack::Writes, id, question);
+                    self.answer.doubt(Kind::RefusedWrites, id, question);
                 }
             }
         }
@@ -96,13 +96,13 @@ impl Check<'_> {
             let text = format!(
                 "{name} refuses writes (OOM): it uses {used} of {limit} (maxmemory), and can evict no key"
             );
-            self.answer.refuse(Lack::Writes, node.id, text);
+            self.answer.refuse(Kind::RefusedWrites, node.id, text);
         }
     }
 
     /// Checks that a master has the replicas that it needs for writes. `later` is their number for a node that
     /// is not the master yet.
-    pub(super) fn has_enough_replicas(&mut self, node: &Node, later: Option<usize>) -> io::Result<()> {
+    pub(super) fn has_enough_replicas(&mut self, node: &Node, later: Option<usize>) -> Result<()> {
         // A node shows this field only if it needs replicas.
         let Some(good) = node.reading.number("min_slaves_good_slaves") else { return Ok(()) };
         let (good, address) = (later.unwrap_or(good as usize), &node.address);
@@ -125,19 +125,19 @@ impl Check<'_> {
                 let text = format!(
                     "{address} {verb} writes (NOREPLICAS): {MIN_REPLICAS} asks for more than its {good}"
                 );
-                self.answer.refuse(Lack::Writes, node.id, text);
+                self.answer.refuse(Kind::RefusedWrites, node.id, text);
             }
             None => {
                 let question =
                     format!("whether {address} {verb} writes, because it does not show {MIN_REPLICAS}");
-                self.answer.doubt(Lack::Writes, node.id, question);
+                self.answer.doubt(Kind::RefusedWrites, node.id, question);
             }
         }
         Ok(())
     }
 
     /// Checks that a master holds no writes. Only Valkey shows a pause in INFO.
-    pub(super) fn holds_no_write(&mut self, node: &Node) -> io::Result<()> {
+    pub(super) fn holds_no_write(&mut self, node: &Node) -> Result<()> {
         if node.reading.is_paused().is_some() {
             return Ok(());
         }
@@ -146,14 +146,14 @@ impl Check<'_> {
             Tried::Executed | Tried::Refused(_) => {}
             Tried::Held => {
                 let text = format!("{} has paused its writes: it holds one for {HELD:?}", node.address);
-                self.answer.refuse(Lack::Paused, node.id, text);
+                self.answer.refuse(Kind::Paused, node.id, text);
             }
             Tried::Unknown => self.answer.leave_out("CLIENT PAUSE at a target that refuses FUNCTION RESTORE"),
         }
         Ok(())
     }
 
-    fn try_write(&mut self, node: &Node) -> io::Result<Tried> {
+    fn try_write(&mut self, node: &Node) -> Result<Tried> {
         let access = Access { patience: HELD, ..self.survey.access.clone() };
         let known = self.survey.peer(&node.id)?;
         Ok(match Peer::open(&known.host, known.port, &access)?.call(&EMPTY_WRITE) {

@@ -5,25 +5,23 @@
 
 mod cancel;
 mod judge;
-mod obstacle;
 mod record;
 mod shards;
 
 use std::collections::BTreeSet;
-use std::io;
 
 use slotproof_model::NodeId;
 
 pub(crate) use cancel::{Cancel, cancel, remove_left_over};
-pub(crate) use judge::{Job, MAX_ATTEMPTS, Status, called, judge, shown, with_addresses};
-pub(crate) use obstacle::obstacle;
+pub(crate) use judge::{Job, MAX_ATTEMPTS, Status, called, shown, with_addresses};
 pub(crate) use record::{Phase, Record};
 pub(crate) use shards::{all_shards, leader, readings, shard, silent_replica, supposed_shard};
 
 use super::event::{Event, EventKind};
 use super::shell::quote;
-use super::{AGREEMENT, Console, Survey, doubt, failed, within};
+use super::{AGREEMENT, Console, Member, Survey, within};
 use crate::admin::observe::Reading;
+use crate::admin::{Error, Result, failed};
 
 /// The greatest number of jobs that a message names.
 const MAX_SHOWN: usize = 10;
@@ -42,7 +40,7 @@ impl Jobs {
     ///
     /// # Errors
     /// When a master does not answer.
-    pub(crate) fn read(survey: &mut Survey) -> io::Result<Self> {
+    pub(crate) fn read(survey: &mut Survey) -> Result<Self> {
         let mut jobs = Self::default();
         within(AGREEMENT, || {
             jobs = Self::read_once(survey)?;
@@ -55,20 +53,30 @@ impl Jobs {
     ///
     /// # Errors
     /// When a master does not answer.
-    pub(crate) fn read_once(survey: &mut Survey) -> io::Result<Self> {
-        let (mut records, mut read, mut unknown) = (Vec::new(), BTreeSet::new(), Vec::new());
+    pub(crate) fn read_once(survey: &mut Survey) -> Result<Self> {
+        let mut silent = Vec::new();
         for member in &mut survey.members {
-            match member.peer.jobs(member.id) {
-                Ok(Ok(own)) => {
-                    records.extend(own);
-                    read.insert(member.id);
-                }
-                Ok(Err(why)) => unknown.push(format!("{}: {why}", member.address())),
-                Err(e) if member.is_master() => return Err(e),
-                Err(e) => unknown.push(e.to_string()),
+            member.facts.jobs = None;
+            match Reading::take_sections(&mut member.peer, &[]).and_then(|it| member.read_jobs(&it)) {
+                Err(e) if !member.is_master() => silent.push(e.to_string()),
+                read => read?,
             }
         }
-        Ok(Self { all: judge(survey, records.iter(), &read), unknown })
+        let mut jobs = Self::of(survey);
+        jobs.unknown.append(&mut silent);
+        Ok(jobs)
+    }
+
+    /// Judges the jobs that the members have listed.
+    pub(crate) fn of(survey: &Survey) -> Self {
+        let listed =
+            survey.members.iter().filter_map(|it| Some((it.id, it.facts.jobs.as_ref()?.as_ref().ok()?)));
+        let read = BTreeSet::from_iter(listed.clone().map(|(id, _)| id));
+        let unlisted = |it: &Member| Some(format!("{}: {}", it.address(), it.unlisted_jobs()?));
+        Self {
+            all: judge::judge(survey, listed.flat_map(|(_, records)| records), &read),
+            unknown: survey.members.iter().filter_map(unlisted).collect(),
+        }
     }
 
     /// Returns the jobs on which a source or a target still works.
@@ -106,7 +114,7 @@ impl Jobs {
     }
 
     /// Returns an error if a job is under way for which `concerns` is true. It says how to go on.
-    pub(crate) fn refuse(&self, survey: &Survey, concerns: impl Fn(&Job) -> bool) -> io::Result<()> {
+    pub(crate) fn refuse(&self, survey: &Survey, concerns: impl Fn(&Job) -> bool) -> Result<()> {
         let jobs = self.under_way().filter(|job| concerns(job)).take(MAX_SHOWN);
         let list: String = jobs.map(|job| format!("\n    - {}.", job.sentence(survey))).collect();
         if list.is_empty() {
@@ -124,29 +132,31 @@ impl Jobs {
 ///
 /// # Errors
 /// Also when a master does not answer.
-pub(crate) fn none_under_way(survey: &mut Survey) -> io::Result<()> {
+pub(crate) fn none_under_way(survey: &mut Survey) -> Result<()> {
     Jobs::read_once(survey)?.refuse(survey, |_| true)
 }
 
 /// Like [`none_under_way`], and also returns an error if a master does not list its jobs.
-pub(crate) fn certainly_none(survey: &mut Survey) -> io::Result<()> {
-    for master in survey.members.iter_mut().filter(|member| member.is_master()) {
-        let unknown = |why| failed(format!("it is not known whether a node has jobs: {why}"));
-        master.peer.jobs(master.id)?.map_err(|why| unknown(format!("{}: {why}", master.address())))?;
+pub(crate) fn certainly_none(survey: &mut Survey) -> Result<()> {
+    let jobs = Jobs::read_once(survey)?;
+    match survey.masters().find_map(|it| Some((it.address(), it.unlisted_jobs()?))) {
+        Some((master, why)) => {
+            Err(failed(format!("it is not known whether a node has jobs: {master}: {why}")))
+        }
+        None => jobs.refuse(survey, |_| true),
     }
-    none_under_way(survey)
 }
 
-/// Like [`none_under_way`], for the jobs of one master. Fails with a [`doubt`] if that master does not
+/// Like [`none_under_way`], for the jobs of one master. Fails with a [`Error::Doubt`] if that master does not
 /// list them.
-pub(crate) fn none_at(console: &mut dyn Console, survey: &mut Survey, master: NodeId) -> io::Result<()> {
+pub(crate) fn none_at(console: &mut dyn Console, survey: &mut Survey, master: NodeId) -> Result<()> {
     let jobs = Jobs::read_once(survey)?;
     jobs.unknown_sentences().for_each(|text| console.warn(format_args!("{text}")));
-    if let Some(it) = survey.members.iter_mut().find(|it| it.id == master && it.is_master())
-        && let Err(why) = it.peer.jobs(master)?
+    if let Some(it) = survey.masters().find(|it| it.id == master)
+        && let Some(why) = it.unlisted_jobs()
     {
         let address = it.address();
-        return Err(doubt(format!(
+        return Err(Error::Doubt(format!(
             "nothing was sent, because a job of {address} could lose keys, and it does not list its jobs: {why}"
         )));
     }
@@ -155,12 +165,12 @@ pub(crate) fn none_at(console: &mut dyn Console, survey: &mut Survey, master: No
 
 /// Fails if a node may have the only copy of moved keys. A source without slots follows its target at once, even
 /// before that has taken them.
-pub(crate) fn no_last_copy_at(survey: &mut Survey, node: NodeId) -> io::Result<()> {
+pub(crate) fn no_last_copy_at(survey: &mut Survey, node: NodeId) -> Result<()> {
     let master = survey.member(&node).and_then(|member| member.master).unwrap_or(node);
     let mut is_open =
         |id| Some(survey.peer(&id).and_then(Reading::of_info).ok()?.has_open_handover() == Some(true));
     if is_open(node) == Some(true) && is_open(master) != Some(false) {
-        return Err(io::Error::other(format!(
+        return Err(failed(format!(
             "{} has not finished a hand-over, and may have the only copy of its keys. Try again when the \
              target serves the slots. If the target has failed permanently, send this node CLUSTER FAILOVER \
              TAKEOVER, and forget the target",

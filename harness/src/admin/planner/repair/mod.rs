@@ -1,37 +1,35 @@
-//! Plans the repair of a cluster. Finds the shortest commands after which each slot has one owner
-//! with all its keys, whatever clients do meanwhile.
+//! `plan fix`: prints what `cluster fix` would send, as commands for a shell.
 
-mod checked;
+mod repairer;
 mod search;
 mod shell;
 mod trouble;
 
 use std::fmt;
-use std::io;
 
 use serde::Serialize;
+use slotproof_model::SlotSet;
 use slotproof_model::check::scenario::Evidence;
-use slotproof_model::recipe::{Command, Step};
-use slotproof_model::{NodeId, SlotSet};
+use slotproof_model::recipe::{Step, Trouble};
 
 use super::Limits;
-use super::cluster::Cluster;
 use super::evidence::Conditions;
-use super::laboratory::Laboratory;
-use super::snapshot::Snapshot;
 use super::words::shown;
 use crate::admin::audit::verdict::{self, Demand};
-use crate::admin::audit::{Action, Finding, cure};
-use crate::admin::manager::hidden::{self, Hidden};
+use crate::admin::audit::{Action, Group, cure};
+use crate::admin::client::Access;
+use crate::admin::findings::keys::FOUND_AGAIN;
+use crate::admin::findings::{Findings, Kind, wait_for_agreement};
 use crate::admin::manager::masterless::{self, Promotion};
 use crate::admin::manager::roster::Roster;
 use crate::admin::manager::shell::quote;
-use crate::admin::manager::{self, Health, Survey, counted};
+use crate::admin::manager::{self, Survey, counted, set_of};
 use crate::admin::readiness::Receiver;
-use crate::admin::reshard::{Access, Kept};
-pub(crate) use checked::{CheckedRepair, Checker};
-use search::{Executor, Found, NEEDED, Patient};
-use shell::{Routes, redis_cli};
+use crate::admin::reshard::Kept;
+use crate::admin::{Result, failed};
+pub(crate) use repairer::{CheckedRepair, Repairer};
+use search::{Found, NEEDED};
+use shell::{ShellScript, redis_cli};
 
 /// Slots with one kind of trouble, and the commands that repair them.
 #[derive(Clone, Debug, Serialize)]
@@ -40,11 +38,11 @@ pub struct Treatment {
     pub slots: String,
     /// What is wrong, as a sentence without its full stop.
     pub trouble: String,
-    /// Lines for a shell. Empty if no repair was found.
+    /// Lines for a shell, with the steps that `cluster fix` sends.
     pub commands: Vec<String>,
     /// The number of states that were explored.
     pub states: usize,
-    /// What the searches of these commands show. `None` if no repair was found.
+    /// What the searches of these commands show. `None` if they have a `caveat`.
     pub evidence: Option<Evidence>,
     /// What that rests on.
     #[serde(flatten)]
@@ -54,16 +52,16 @@ pub struct Treatment {
     pub may_stop: bool,
     /// Whether keys come back that clients do not find now, and may have deleted at the owner.
     pub may_revive: bool,
-    /// Whether these keys belong to no open import, so that they move only with consent.
+    /// The verdict of the search, unless it has shown that the commands lose and hide no key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub caveat: Option<String>,
     #[serde(skip)]
-    pub(crate) needs_consent: bool,
-    /// Whether a forgotten master may have keys of the slots, so that they are assigned only with consent.
+    destroys_nothing: bool,
+    /// Whether the slots have no owner yet.
     #[serde(skip)]
-    pub(crate) may_orphan: bool,
+    assigns: bool,
     #[serde(skip)]
-    pub(crate) steps: Vec<Step>,
-    #[serde(skip)]
-    pub(crate) set: SlotSet,
+    set: SlotSet,
 }
 
 /// The repair of a cluster.
@@ -87,13 +85,9 @@ pub struct Repair {
     /// A sentence for each change of members or roles. Their result may need further ones.
     pub changes: Vec<String>,
     /// The problems and risks that the audit reports, if no other repair comes first.
-    pub findings: Vec<Finding>,
+    pub findings: Vec<Group>,
     #[serde(skip)]
     demand: Demand,
-    #[serde(skip)]
-    pub(crate) strangers: Vec<(NodeId, NodeId)>,
-    #[serde(skip)]
-    pub(crate) new_masters: Vec<Promotion>,
 }
 
 impl Repair {
@@ -112,12 +106,12 @@ impl Repair {
     pub fn is_whole(&self) -> bool {
         self.hidden_keys.is_empty()
             && self.without_commands.is_empty()
-            && self.treatments.iter().all(|t| !t.commands.is_empty())
+            && self.treatments.iter().all(|t| t.destroys_nothing)
             && self
                 .findings
                 .iter()
                 .filter(|it| self.demand.is_missed_by(it))
-                .flat_map(Finding::remedies)
+                .flat_map(|it| &it.remedies)
                 .all(|it| it.action != Action::Manual)
     }
 }
@@ -129,12 +123,7 @@ impl Repair {
 /// # Errors
 /// When a node does not answer, the cluster was never finished, or the nodes cannot become one cluster
 /// without a loss.
-pub fn plan_repair(
-    entry: &str,
-    other_nodes: &[String],
-    access: &Access,
-    limits: &Limits,
-) -> io::Result<Repair> {
+pub fn plan_repair(entry: &str, other_nodes: &[String], access: &Access, limits: &Limits) -> Result<Repair> {
     if other_nodes.is_empty() {
         return plan_slots(entry, access, limits, Demand::Service);
     }
@@ -152,14 +141,14 @@ pub fn plan_repair(
     Ok(repair)
 }
 
-fn plan_slots(entry: &str, access: &Access, limits: &Limits, demand: Demand) -> io::Result<Repair> {
-    let (survey, mut repair) = examine(entry, access, limits, Sight::ReadOnly)?;
+fn plan_slots(entry: &str, access: &Access, limits: &Limits, demand: Demand) -> Result<Repair> {
+    let (survey, mut repair) = examine(entry, access, limits)?;
     if repair.is_healthy() {
         repair.demand = demand;
-        repair.findings = verdict::lasting(entry, access, demand, manager::AGREEMENT)?.report.findings;
+        repair.findings = verdict::lasting(entry, access, demand, manager::AGREEMENT)?.findings;
         // Only replicas show these two.
-        for (kind, article) in [("open-slot", "The"), ("last-copy", "The replica")] {
-            let cases = repair.findings.iter().filter(|it| it.kind == kind).flat_map(|it| &it.details);
+        for (kind, article) in [(Kind::OpenSlot, "The"), (Kind::LastCopy, "The replica")] {
+            let cases = repair.findings.iter().filter(|it| it.reported == kind).flat_map(|it| &it.details);
             repair.without_commands.extend(cases.map(|it| format!("{article} {}", it.text)));
         }
     }
@@ -180,29 +169,15 @@ fn plan_slots(entry: &str, access: &Access, limits: &Limits, demand: Demand) -> 
     Ok(repair)
 }
 
-/// What may be sent to a master that hides keys.
-#[derive(Clone, Copy)]
-pub(crate) enum Sight {
-    /// Only requests that read.
-    ReadOnly,
-    /// Also SETSLOT, which shows the slots of these keys.
-    MayOpenSlots,
-}
-
-pub(crate) fn examine(
-    entry: &str,
-    access: &Access,
-    limits: &Limits,
-    sight: Sight,
-) -> io::Result<(Survey, Repair)> {
-    let (mut survey, health) = manager::wait_for_agreement(entry, access)?;
+fn examine(entry: &str, access: &Access, limits: &Limits) -> Result<(Survey, Repair)> {
+    let (mut survey, found) = wait_for_agreement(entry, access)?;
     survey.uses_one_database()?;
     if let Some(text) = manager::left_unfinished(&mut survey)? {
-        return Err(io::Error::other(text));
+        return Err(failed(text));
     }
     survey.is_no_lone_shard()?;
     if let Some(absent) = survey.absent.iter().find(|a| a.is_master && a.has_slots) {
-        return Err(io::Error::other(format!(
+        return Err(failed(format!(
             "a master with slots does not answer: {}. Its slots are not given away: start it, or let a replica replace it. \
              If nodes run at new addresses, slotproof cluster fix {} --node HOST:PORT,... introduces them again",
             absent.why,
@@ -210,88 +185,82 @@ pub(crate) fn examine(
         )));
     }
     if let Some(absent) = survey.missed().find(|absent| masterless::is_empty_target(&survey, &absent.id)) {
-        return Err(io::Error::other(format!(
+        return Err(failed(format!(
             "keys were moving to a master that does not answer: {}. Start it. If it has failed \
              permanently, slotproof cluster fix {entry} --fix-with-unreachable-masters takes these keys \
              from its replica",
             absent.why
         )));
     }
-    manager::copies::none_ahead_of_repair(&survey, &health)?;
+    manager::copies::none_ahead_of_repair(&survey)?;
     let mut repair = Repair { entry: entry.into(), ..Repair::default() };
-    if !health.strangers.is_empty() {
-        meet(&mut repair, &mut survey, &health)?;
+    if found.has(Kind::Stranger) {
+        meet(&mut repair, &mut survey, &found)?;
         return Ok((survey, repair));
     }
-    if !health.masterless.is_empty() {
-        promote(&mut repair, &mut survey, &health)?;
+    if found.has(Kind::ShardWithoutMaster) {
+        promote(&mut repair, &mut survey, &found)?;
         return Ok((survey, repair));
     }
-    match sight {
-        // `fix` has warned of the nodes that do not list their jobs.
-        Sight::MayOpenSlots => manager::jobs::none_under_way(&mut survey)?,
-        Sight::ReadOnly => manager::jobs::certainly_none(&mut survey)?,
+    manager::jobs::certainly_none(&mut survey)?;
+    survey.count_hidden()?;
+    let keys = Findings::of_keys(&survey);
+    if let Some(unknown) = keys.of(Kind::HiddenByJob).next() {
+        return Err(failed(unknown));
     }
-    let hidden = match sight {
-        Sight::MayOpenSlots => Hidden::locate(&mut survey)?,
-        Sight::ReadOnly => {
-            repair.hidden_keys = hidden::sentences(&mut survey)?;
-            Hidden::default()
-        }
-    };
+    repair.hidden_keys.extend(keys.of(Kind::HiddenKeys).map(|it| it.text.clone()));
     if !repair.hidden_keys.is_empty() {
         return Ok((survey, repair));
     }
-    let held = trouble::held(&mut survey, &hidden)?;
-    let (snapshot, _) = Cluster::read(&mut survey)?;
-    let mut laboratory = Laboratory::new(limits.time);
-    let troubles = trouble::kinds(&survey, &held);
-    let masters = manager::troubles::masters(&survey, &health);
-    for (trouble, slots) in &troubles {
-        if trouble.owners.is_empty() && trouble.holders.is_empty() {
-            masterless::not_at_replicas(&mut survey, slots)?;
-            manager::forgotten::none_is_left_out(&mut survey, slots)?;
-        }
-    }
-    let broken = manager::set_of(troubles.iter().flat_map(|(_, slots)| slots.iter().map(u16::from)));
-    let count = troubles.len() as u32;
-    for (n, (trouble, slots)) in (1..).zip(troubles) {
-        // Each kind of trouble gets an equal share of the time that is left.
-        let keep = laboratory.left() / (count - n + 1) * (count - n);
-        let patient = Patient::new(&snapshot, &masters, &trouble, (&slots, &broken), Executor::Shell);
-        let found = patient.search(&mut laboratory, keep)?;
-        let evidence = found.is_some().then_some(NEEDED);
-        let Found { steps, states, may_stop, conditions } = found.unwrap_or_default();
-        evicts_nothing(&mut survey, &steps, &slots)?;
-        let routes = shell::routes(&mut survey, &steps)?;
-        repair.treatments.push(Treatment {
-            slots: shown(&slots),
-            trouble: trouble::sentence(&trouble, &snapshot),
-            commands: in_subshell(lines(&snapshot, access, &routes, &steps, &slots)),
-            may_revive: trouble.has_misplaced_keys(),
-            needs_consent: trouble.has_misplaced_keys() && trouble.importing.is_empty(),
-            may_orphan: trouble.owners.is_empty()
-                && trouble.holders.is_empty()
-                && manager::forgotten::needs_consent(&survey, &slots),
-            states,
-            evidence,
-            conditions,
-            may_stop,
-            steps,
-            set: slots,
-        });
-    }
+    repair.treatments = treatments(&mut survey, limits)?;
     Ok((survey, repair))
 }
 
+/// Asks the repairer for the steps of each slot with a trouble.
+fn treatments(survey: &mut Survey, limits: &Limits) -> Result<Vec<Treatment>> {
+    let (keys, mut repairer) = (trouble::count_keys(survey)?, Repairer::new(limits.time));
+    repairer.look(survey, keys)?;
+    let snapshot = repairer.snapshot.clone()?;
+    let is_keyless = |it: &Trouble| it.owners.is_empty() && it.holders.is_empty();
+    let keyless = set_of(repairer.troubles.iter().filter(|(_, it)| is_keyless(it)).map(|(slot, _)| *slot));
+    if !keyless.is_empty() {
+        masterless::not_at_replicas(survey, &keyless)?;
+        manager::forgotten::none_is_left_out(survey, &keyless)?;
+    }
+    let mut all = Vec::new();
+    for ((trouble, owner), slots) in
+        repairer.assign(survey, &Vec::from_iter(repairer.troubles.keys().copied()))?
+    {
+        let ((checked, _), set) = (repairer.check(slots[0], owner), set_of(slots));
+        evicts_nothing(survey, &checked.steps, &set)?;
+        let script = ShellScript::new(survey, &trouble, &checked.steps)?;
+        let Found { states, may_stop, conditions, .. } = checked.proof().cloned().unwrap_or_default();
+        all.push(Treatment {
+            slots: shown(&set),
+            trouble: trouble::sentence(&trouble, &snapshot),
+            commands: script.lines(&set),
+            states,
+            evidence: checked.proof().map(|_| NEEDED),
+            conditions,
+            may_stop,
+            may_revive: trouble.has_misplaced_keys(),
+            caveat: checked.proof().is_none().then(|| checked.to_string()),
+            destroys_nothing: checked.destroys_nothing(),
+            assigns: trouble.owners.is_empty(),
+            set,
+        });
+    }
+    Ok(all)
+}
+
 /// Returns an error if a master would evict keys during these steps. No world has a limit of memory.
-fn evicts_nothing(survey: &mut Survey, steps: &[Step], slots: &SlotSet) -> io::Result<()> {
+fn evicts_nothing(survey: &mut Survey, steps: &[Step], slots: &SlotSet) -> Result<()> {
     let numbers = Vec::from_iter(slots.iter().map(u16::from));
     for (from, to) in steps.iter().filter_map(Step::keys) {
         if let Some(receiver) = Receiver::read(survey.peer(&to)?, &numbers)?
             && receiver.evicts_for(survey.peer(&from)?)?
         {
-            return Err(io::Error::other(format!(
+            return Err(failed(format!(
                 "{} would evict keys to make room for those of {}. Raise maxmemory there. A move can also be taken \
                  back, by slotproof cluster fix {}",
                 survey.called(&to),
@@ -305,10 +274,12 @@ fn evicts_nothing(survey: &mut Survey, steps: &[Step], slots: &SlotSet) -> io::R
 
 /// Plans to introduce nodes that do not know each other. This comes before slots are examined,
 /// because no command can name an unknown node.
-fn meet(repair: &mut Repair, survey: &mut Survey, health: &Health) -> io::Result<()> {
-    for (viewer, node) in &health.strangers {
-        if let Some((slot, _)) = health.shared.iter().find(|(_, owners)| owners.contains(node)) {
-            return Err(io::Error::other(format!(
+fn meet(repair: &mut Repair, survey: &mut Survey, found: &Findings) -> Result<()> {
+    for [viewer, node] in found.of(Kind::Stranger).filter_map(|it| it.ids.first_chunk()) {
+        if let Some(slot) =
+            found.of(Kind::SlotWithSeveralOwners).find(|it| it.ids.contains(node)).and_then(|it| it.slot)
+        {
+            return Err(failed(format!(
                 "slot {slot} has several owners, and not all nodes know {}. When they meet, all owners but one delete its keys. \
                  slotproof cluster fix {} --search-multiple-owners moves the keys to one of them first",
                 survey.called(node),
@@ -321,59 +292,16 @@ fn meet(repair: &mut Repair, survey: &mut Survey, health: &Health) -> io::Result
         let line = format!("{} cluster meet {} {port} {bus}", redis_cli(&at, &survey.access), quote(&ip));
         repair.introductions.push(line);
     }
-    repair.strangers.clone_from(&health.strangers);
     Ok(())
 }
 
 /// Plans to give a master to shards without one. Only their replicas have the keys of their slots.
-fn promote(repair: &mut Repair, survey: &mut Survey, health: &Health) -> io::Result<()> {
-    repair.new_masters = masterless::promotions(survey, &health.masterless)?;
-    for (at, line) in repair.new_masters.iter().flat_map(Promotion::commands) {
+fn promote(repair: &mut Repair, survey: &mut Survey, found: &Findings) -> Result<()> {
+    let shards = Vec::from_iter(found.of(Kind::ShardWithoutMaster).map(|it| it.ids.clone()));
+    for (at, line) in masterless::promotions(survey, &shards)?.iter().flat_map(Promotion::commands) {
         repair.promotions.push(format!("{} cluster {line}", redis_cli(&survey.called(&at), &survey.access)));
     }
     Ok(())
-}
-
-/// Gives commands a shell of their own, so that an error does not end the one of the operator.
-fn in_subshell(lines: Vec<String>) -> Vec<String> {
-    if lines.is_empty() {
-        return lines;
-    }
-    ["(".into()]
-        .into_iter()
-        .chain(lines.iter().map(|line| format!("    {line}")))
-        .chain([")".into()])
-        .collect()
-}
-
-/// Returns the shell commands for all slots with one kind of trouble.
-fn lines(
-    snapshot: &Snapshot,
-    access: &Access,
-    routes: &Routes,
-    steps: &[Step],
-    slots: &SlotSet,
-) -> Vec<String> {
-    let ranges = || slots.ranges().map(|(a, b)| (u16::from(a), u16::from(b)));
-    if steps.iter().all(|s| matches!(s, Step::Send { command: Command::Add | Command::Bump, .. })) {
-        let bounds: Vec<String> = ranges().map(|(a, b)| format!("{a} {b}")).collect();
-        let whole = |step: &Step| shell::lines(step, snapshot, access, routes, &bounds.join(" "), true);
-        return steps.iter().flat_map(whole).collect();
-    }
-    let commands = |slot: String| {
-        steps.iter().flat_map(move |step| shell::lines(step, snapshot, access, routes, &slot, false))
-    };
-    if let (1, Some(slot)) = (slots.len(), slots.iter().next()) {
-        return commands(slot.to_string()).collect();
-    }
-    let list: Vec<String> =
-        ranges().map(|(a, b)| if a == b { a.to_string() } else { format!("$(seq {a} {b})") }).collect();
-    let first = format!("for slot in {}; do", list.join(" "));
-    [first]
-        .into_iter()
-        .chain(commands("$slot".into()).map(|line| format!("    {line}")))
-        .chain(["done".to_string()])
-        .collect()
 }
 
 impl fmt::Display for Repair {
@@ -408,9 +336,9 @@ impl fmt::Display for Repair {
             write!(
                 f,
                 "\n    A repair without these keys could strand them, so no commands are printed. Only SETSLOT shows their slots.\
-                 \n    slotproof plan {} fix --yes finds the slots in this way, and then plans and repairs.\n    {}",
+                 \n    slotproof plan {} fix --yes finds the slots in this way, and then repairs.\n    {}",
                 quote(&self.entry),
-                manager::misplaced::FOUND_AGAIN
+                FOUND_AGAIN
             )?;
         }
         for text in &self.without_commands {
@@ -419,24 +347,20 @@ impl fmt::Display for Repair {
         for t in &self.treatments {
             let count = counted(t.set.len(), "slot");
             write!(f, "\n\n{count}, {}: {}.", t.slots, t.trouble)?;
-            if t.commands.is_empty() {
-                write!(
+            match &t.caveat {
+                Some(caveat) => write!(f, "\n    [WARNING] {caveat}\n    cluster fix sends these commands:"),
+                None => write!(
                     f,
-                    "\n    No safe repair was found: there is none, or the search timed out (--max-time)."
-                )?;
-                continue;
-            }
-            write!(
-                f,
-                "\n    These commands repair it, and lose no key whatever clients do meanwhile ({} states, {NEEDED}):",
-                t.states
-            )?;
+                    "\n    These commands repair it, and lose no key whatever clients do meanwhile ({} states, {NEEDED}):",
+                    t.states
+                ),
+            }?;
             t.commands.iter().try_for_each(|line| write!(f, "\n    {line}"))?;
-            if t.steps.iter().any(|step| matches!(step, Step::Send { command: Command::Add, .. })) {
+            if t.assigns {
                 write!(f, "\n    {}", manager::forgotten::UNSEEN)?;
             }
             if t.may_revive {
-                write!(f, "\n    {}", manager::misplaced::FOUND_AGAIN)?;
+                write!(f, "\n    {}", FOUND_AGAIN)?;
             }
             if t.may_stop {
                 write!(
