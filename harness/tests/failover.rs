@@ -18,7 +18,7 @@ use crate::support::{checked, done, operate, refused, slotproof};
 use slotproof::admin::resp::Value;
 use slotproof::lab::client::Client;
 use slotproof::lab::cluster::{Cluster, Node, Program, Seen, wait_for};
-use slotproof::lab::torture::{Plan, run};
+use slotproof::lab::torture::{Fault, Plan, run};
 
 /// Starts three masters, followed by a replica of each in this order.
 fn created(kinds: [&Program; 2]) -> io::Result<Cluster> {
@@ -440,8 +440,13 @@ fn a_replay_tells_the_lives_of_a_node_apart() -> io::Result<()> {
 #[ignore = "long: 35 s"]
 fn fault_rounds_lose_no_confirmed_write() -> io::Result<()> {
     let seed = seed_or(7);
-    let plan =
-        Plan { seed, time: std::time::Duration::MAX, rounds: 8, node_timeout_ms: 1000, faults: Vec::new() };
+    // `strained.rs` and `handovers.rs` have the later faults.
+    let faults = <Fault as clap::ValueEnum>::value_variants()
+        .iter()
+        .copied()
+        .filter(|it| *it <= Fault::ReplicaReplaced);
+    let faults = faults.filter(|it| cfg!(target_os = "linux") || *it != Fault::DiskFull).collect();
+    let plan = Plan { seed, time: std::time::Duration::MAX, rounds: 8, node_timeout_ms: 1000, faults };
     let (report, _cluster) = run(crate::support::tool(), &plan, |_| ())?;
     assert_eq!(report.violations, [""; 0], "seed {seed}");
     assert!(report.rounds.len() > 1 && report.confirmed > 0, "seed {seed}: {report:?}");

@@ -1,6 +1,5 @@
 //! `slotproof torture`: injects faults into a cluster of real nodes, round after round.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -8,7 +7,7 @@ use std::time::{Duration, Instant};
 use clap::{Args, Subcommand};
 use slotproof::lab::cluster::Cluster;
 use slotproof::lab::conform::{Coverage, conform};
-use slotproof::lab::torture::{AnyFault, Outcome, Plan, Report, commands, movers, run_among};
+use slotproof::lab::torture::{self, Fault, Plan, Report, commands, movers};
 
 use super::exit::Exit;
 use super::{out, times};
@@ -39,7 +38,7 @@ pub(crate) struct Torture {
     node_timeout: u64,
     /// Only these faults happen, with commas between them.
     #[arg(long, value_delimiter = ',')]
-    faults: Vec<AnyFault>,
+    faults: Vec<Fault>,
     /// Do not replay the traces of the nodes through the model at the end.
     #[arg(long)]
     no_replay: bool,
@@ -105,18 +104,16 @@ fn all(args: &Torture) -> Result<bool, Box<dyn std::error::Error>> {
         time: Duration::from_secs(args.minutes.saturating_mul(60)),
         rounds: args.rounds,
         node_timeout_ms: args.node_timeout,
-        faults: Vec::new(),
+        faults: args.faults.clone(),
     };
     if args.handovers {
-        let good =
-            super::torture_handovers::run(&plan, &args.faults, args.clusters.into(), args.keep.as_deref())?;
+        let good = super::torture_handovers::run(&plan, args.clusters.into(), args.keep.as_deref())?;
         return Ok(conclude(good, begun, args.seed));
     }
-    let Outcome { report, rounds, revived, cluster, .. } =
-        run_among(&std::env::current_exe()?, &plan, &args.faults, |text| out::line(text))?;
+    let (report, cluster) = torture::run(&std::env::current_exe()?, &plan, |text| out::line(text))?;
     let mut good = report.violations.is_empty();
-    tell(&report, &rounds);
-    if revived > 0 {
+    tell(&report);
+    if let revived @ 1.. = report.revived {
         out::line(format_args!(
             "{revived} deleted keys came back, because the source of a move crashed while its replica was \
              stalled, or its target crashed. That is expected: no rule prevents it while keys move one by \
@@ -191,7 +188,8 @@ fn tell_rules(coverage: &Coverage) {
     out::line(format_args!("Rules that no round has exercised: {never}."));
 }
 
-fn tell(report: &Report, counts: &BTreeMap<AnyFault, u64>) {
+fn tell(report: &Report) {
+    let counts = &report.rounds;
     let rounds: Vec<String> = counts.iter().map(|(fault, n)| format!("{n} {fault:?}")).collect();
     out::line(format_args!("{} rounds: {}", counts.values().sum::<u64>(), rounds.join(", ")));
     out::line(format_args!(

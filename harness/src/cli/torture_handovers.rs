@@ -6,7 +6,7 @@ use std::path::Path;
 
 use slotproof::lab::cluster::Cluster;
 use slotproof::lab::torture::handover::{self, CallCounts, Phase, Summary};
-use slotproof::lab::torture::{AnyFault, Plan};
+use slotproof::lab::torture::{Fault, Plan};
 
 use super::out;
 use super::torture::keep;
@@ -15,12 +15,7 @@ use super::torture::keep;
 const SHOWN: usize = 5;
 
 /// Returns whether all rounds were as expected.
-pub(super) fn run(
-    plan: &Plan,
-    faults: &[AnyFault],
-    clusters: usize,
-    kept: Option<&Path>,
-) -> io::Result<bool> {
+pub(super) fn run(plan: &Plan, clusters: usize, kept: Option<&Path>) -> io::Result<bool> {
     let ended = |seed: u64, series: &Summary, cluster: &Cluster| {
         series.violations.iter().take(SHOWN).for_each(|v| out::line(format_args!("VIOLATED: {v}")));
         let directory = match kept {
@@ -38,14 +33,13 @@ pub(super) fn run(
         ));
         Ok(())
     };
-    let summary =
-        handover::run(&std::env::current_exe()?, plan, faults, clusters, |text| out::line(text), ended)?;
+    let summary = handover::run(&std::env::current_exe()?, plan, clusters, |text| out::line(text), ended)?;
     tell(&summary);
     Ok(summary.violations.is_empty())
 }
 
 fn tell(summary: &Summary) {
-    let mut of_fault: BTreeMap<AnyFault, Vec<String>> = BTreeMap::new();
+    let mut of_fault: BTreeMap<Fault, Vec<String>> = BTreeMap::new();
     let mut of_phase: BTreeMap<Phase, u64> = BTreeMap::new();
     for ((fault, phase), n) in &summary.rounds {
         of_fault.entry(*fault).or_default().push(format!("{n} {phase:?}"));

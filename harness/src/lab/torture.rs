@@ -31,12 +31,10 @@ use clap::ValueEnum;
 use slotproof_model::key_slot;
 
 use self::evidence::with_views;
-pub use self::fault::{AnyFault, Fault};
+pub use self::fault::Fault;
 use self::fault::{Striker, Struck};
-pub use self::outage::Outage;
 use self::repair::{healed, repair};
 pub use self::setup::{Files, Setup};
-pub use self::strain::Strain;
 use crate::admin::manager::ranges;
 use crate::lab::client::Client;
 use crate::lab::cluster::{Cluster, Node, Process, wait_for};
@@ -97,6 +95,9 @@ pub struct Report {
     pub takeovers_ms: Vec<i64>,
     /// For each killed master, the longest time in which another shard accepted no write.
     pub gaps_elsewhere: Vec<Duration>,
+    /// The number of deleted keys that came back after the source of a move had died while its replica
+    /// stood still, or after its target had died.
+    pub revived: usize,
     /// All violations, one sentence each.
     pub violations: Vec<String>,
     /// The trace files of the nodes.
@@ -113,58 +114,27 @@ impl Report {
     }
 }
 
-/// The result of [`run_among`].
-#[derive(Debug)]
-#[non_exhaustive]
-pub struct Outcome {
-    /// What happened. Its `rounds` count only the faults of [`Fault`].
-    pub report: Report,
-    /// The number of finished rounds for each fault.
-    pub rounds: BTreeMap<AnyFault, u64>,
-    /// The number of deleted keys that came back after the source of a move had died while its replica
-    /// stood still, or after its target had died.
-    pub revived: usize,
-    /// The nodes, which have ended. Their traces and logs are there until this is dropped.
-    pub cluster: Cluster,
+impl Plan {
+    /// Returns the faults that may happen. Only Linux can fill the disk of another process.
+    fn possible_faults(&self) -> Vec<Fault> {
+        let is_possible = |it: &Fault| cfg!(target_os = "linux") || *it != Fault::DiskFull;
+        match &self.faults[..] {
+            [] => Fault::value_variants().iter().copied().filter(is_possible).collect(),
+            chosen => chosen.to_vec(),
+        }
+    }
 }
 
-/// Runs rounds with nodes of `tool` (the program `slotproof`). `told` receives a line for each
-/// round.
+/// Runs rounds with nodes of `tool` (the program `slotproof`). `told` receives a line for each round.
+/// Also returns the nodes, which have ended. Their traces and logs are there until they are dropped.
 ///
 /// # Errors
-/// When a node does not start, or the cluster does not recover.
-pub fn run(tool: &Path, plan: &Plan, told: impl FnMut(&str)) -> io::Result<(Report, Cluster)> {
-    let among: Vec<AnyFault> = match plan.faults.is_empty() {
-        true => possible_faults().into_iter().filter(|it| matches!(it, AnyFault::Basic(_))).collect(),
-        false => plan.faults.iter().copied().map(AnyFault::Basic).collect(),
-    };
-    run_among(tool, plan, &among, told).map(|outcome| (outcome.report, outcome.cluster))
-}
-
-/// Returns the faults that this system can inject. Only Linux can fill the disk of another process.
-fn possible_faults() -> Vec<AnyFault> {
-    let is_possible = |it: &AnyFault| cfg!(target_os = "linux") || *it != AnyFault::Basic(Fault::DiskFull);
-    AnyFault::value_variants().iter().copied().filter(is_possible).collect()
-}
-
-/// Like [`run`], with the faults of `among` in the place of [`Plan::faults`]. If it is empty, the
-/// faults of all families but [`Outage`] may happen.
-///
-/// # Errors
-/// As [`run`], and when `among` has only outages.
-pub fn run_among(
-    tool: &Path,
-    plan: &Plan,
-    among: &[AnyFault],
-    mut told: impl FnMut(&str),
-) -> io::Result<Outcome> {
-    let among = if among.is_empty() { &possible_faults() } else { among };
-    let among: Vec<AnyFault> =
-        among.iter().copied().filter(|it| !matches!(it, AnyFault::Outage(_))).collect();
+/// When a node does not start, the cluster does not recover, or the plan has only faults for hand-overs.
+pub fn run(tool: &Path, plan: &Plan, mut told: impl FnMut(&str)) -> io::Result<(Report, Cluster)> {
+    let among = Vec::from_iter(plan.possible_faults().into_iter().filter(|it| !it.is_outage()));
     if among.is_empty() {
         return Err(io::Error::other("these faults strike only hand-overs: add --handovers"));
     }
-    let (mut rounds, mut revived) = (BTreeMap::new(), 0);
     let mut cluster = Setup::PLAIN.start(tool, plan.node_timeout_ms)?;
     let gates = gates_before(&mut cluster)?;
     let mut report = Report::default();
@@ -174,21 +144,13 @@ pub fn run_among(
             break;
         }
         let fault = among[random.below(among.len() as u64) as usize];
-        let moves = random.below(3) == 0 || fault == AnyFault::Strain(Strain::ReplicaStalled);
+        let moves = random.below(3) == 0 || fault == Fault::ReplicaStalled;
         let name = format!("round {round} ({fault:?}{})", if moves { ", slots move" } else { "" });
-        let mut this = Round {
-            tool,
-            revived: &mut revived,
-            gates: &gates,
-            random: &mut random,
-            node_timeout_ms: plan.node_timeout_ms,
-        };
+        let mut this =
+            Round { tool, gates: &gates, random: &mut random, node_timeout_ms: plan.node_timeout_ms };
         let verdict = this.run(&mut cluster, &mut report, fault, moves);
         report.add(verdict.map_err(|e| with_views(&cluster, round, &e))?, &name);
-        *rounds.entry(fault).or_default() += 1;
-        if let AnyFault::Basic(fault) = fault {
-            *report.rounds.entry(fault).or_default() += 1;
-        }
+        *report.rounds.entry(fault).or_default() += 1;
         told(&format!(
             "{name}: {} changes, {} confirmed, {} lost as the guarantees allow, {} violations",
             report.changes,
@@ -199,7 +161,7 @@ pub fn run_among(
     }
     cluster.nodes.iter_mut().try_for_each(|node| node.terminate().map(drop))?;
     report.traces = cluster.traces()?;
-    Ok(Outcome { report, rounds, revived, cluster })
+    Ok((report, cluster))
 }
 
 /// Runs the tool, and fails with its output unless the change is complete. Status 3 says that it is,
@@ -230,7 +192,6 @@ fn with_role(cluster: &Cluster, masters: bool) -> io::Result<Vec<usize>> {
 /// The parameters of a round.
 struct Round<'a> {
     tool: &'a Path,
-    revived: &'a mut usize,
     gates: &'a [Gate],
     random: &'a mut Random,
     node_timeout_ms: u64,
@@ -243,7 +204,7 @@ impl Round<'_> {
         &mut self,
         cluster: &mut Cluster,
         report: &mut Report,
-        fault: AnyFault,
+        fault: Fault,
         moves: bool,
     ) -> io::Result<Verdict> {
         healed(cluster)?;
@@ -300,12 +261,12 @@ impl Round<'_> {
         report.takeovers_ms.extend(takeover.map(|it| late(it.took)));
         report.gaps_elsewhere.extend(takeover.map(|it| it.gap_elsewhere));
         if has_stale_source {
-            *self.revived += revived::excuse(&mut record.operations, &hot, &failovers);
-        } else if let (&[source, target], AnyFault::Basic(Fault::MasterKilled)) = (&moving[..], fault)
+            report.revived += revived::excuse(&mut record.operations, &hot, &failovers);
+        } else if let (&[source, target], Fault::MasterKilled) = (&moving[..], fault)
             && failovers.replaced.contains(&(target as u16))
         {
             let keys = revived::last_deleted_at(source as u16, &record.operations, &hot);
-            *self.revived += revived::excuse(&mut record.operations, &keys, &failovers);
+            report.revived += revived::excuse(&mut record.operations, &keys, &failovers);
         }
         Ok(check(record.operations, &failovers))
     }

@@ -1,7 +1,6 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-
 use slotproof_model::check::meanings::property_in_words;
 use slotproof_model::check::scenario::{Expect, Scenario, basic_properties};
 

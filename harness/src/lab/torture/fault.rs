@@ -1,18 +1,15 @@
 //! The faults: each is chosen at random, injected, and undone.
 
-use std::fmt;
 use std::io;
 use std::path::Path;
-use std::sync::LazyLock;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use clap::ValueEnum;
-use clap::builder::PossibleValue;
 use slotproof_model::NodeId;
 
 use super::handover::Proxies;
-use super::{Outage, Strain, with_role};
+use super::with_role;
 use crate::lab::cluster::{Cluster, Node};
 use crate::lab::gate::{Gate, Passage};
 use crate::lab::random::Random;
@@ -49,49 +46,34 @@ pub enum Fault {
     SlotsDropped,
     /// An operator removes a replica, and adds it as a new node.
     ReplicaReplaced,
+    /// A replica is paused while slots move, and may lose its link. Its master may be killed before
+    /// the node timeout.
+    ReplicaStalled,
+    /// A node gets SIGTERM, and is started again later.
+    Terminated,
+    /// A master runs a script for longer than the node timeout.
+    LongScript,
+    /// A node has as many clients as it allows. Its master may start again without its data.
+    Crowd,
+    /// A master reaches `maxmemory` with keys that it may evict, and takes a snapshot.
+    FullCache,
+    /// A master is killed, and a new node without its files starts at its address.
+    AddressTaken,
+    /// With --handovers: the source and the target crash, so that no replica can be elected.
+    #[value(name = "masters-killed")]
+    BothMastersKilled,
+    /// With --handovers: the source or the target crashes with all its replicas.
+    #[value(name = "shard-killed")]
+    WholeShardKilled,
+    /// With --handovers: all nodes crash.
+    #[value(name = "all-killed")]
+    AllNodesKilled,
 }
 
-/// A fault of any family. [`Fault`] cannot grow, because programs match on all its variants.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
-pub enum AnyFault {
-    /// A failure of a node, of a connection or of a disk, or an action of an operator.
-    Basic(Fault),
-    /// A fault that strains a node, or takes its place.
-    Strain(Strain),
-    /// A crash of several nodes during a hand-over.
-    Outage(Outage),
-}
-
-impl fmt::Debug for AnyFault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Basic(fault) => fault.fmt(f),
-            Self::Strain(strain) => strain.fmt(f),
-            Self::Outage(outage) => write!(f, "{outage:?}Killed"),
-        }
-    }
-}
-
-impl ValueEnum for AnyFault {
-    fn value_variants<'a>() -> &'a [Self] {
-        static ALL: LazyLock<Vec<AnyFault>> = LazyLock::new(|| {
-            let basic = Fault::value_variants().iter().copied().map(AnyFault::Basic);
-            let strains = Strain::value_variants().iter().copied().map(AnyFault::Strain);
-            basic
-                .chain(strains)
-                .chain(Outage::value_variants().iter().copied().map(AnyFault::Outage))
-                .collect()
-        });
-        &ALL
-    }
-
-    fn to_possible_value(&self) -> Option<PossibleValue> {
-        match self {
-            Self::Basic(fault) => fault.to_possible_value(),
-            Self::Strain(strain) => strain.to_possible_value(),
-            Self::Outage(outage) => outage.to_possible_value(),
-        }
+impl Fault {
+    /// Whether several nodes crash at once. That strikes only hand-overs.
+    pub(super) fn is_outage(self) -> bool {
+        matches!(self, Self::BothMastersKilled | Self::WholeShardKilled | Self::AllNodesKilled)
     }
 }
 
@@ -128,16 +110,11 @@ pub(super) struct Striker<'a> {
 
 impl Striker<'_> {
     /// Injects a fault, and undoes it.
-    pub(super) fn strike(&mut self, fault: AnyFault) -> io::Result<Struck> {
+    pub(super) fn strike(&mut self, fault: Fault) -> io::Result<Struck> {
         if self.proxies.is_none() {
             self.wait(300);
         }
         let mut struck = Struck::default();
-        let fault = match fault {
-            AnyFault::Basic(fault) => fault,
-            AnyFault::Strain(strain) => return self.strain(strain, &mut struck).map(|()| struck),
-            AnyFault::Outage(outage) => return self.outage(outage).map(|()| struck),
-        };
         match fault {
             // The master of a hand-over may also be back before a replica replaces it.
             Fault::MasterKilled if self.proxies.is_some() => {
@@ -182,6 +159,15 @@ impl Striker<'_> {
             Fault::EpochsRaised => self.raise_epochs()?,
             Fault::SlotsDropped => self.drop_slots()?,
             Fault::ReplicaReplaced => self.replace_replica()?,
+            Fault::ReplicaStalled => self.stall_replica(&mut struck)?,
+            Fault::Terminated => self.terminate(&mut struck)?,
+            Fault::LongScript => self.run_long_script(&mut struck)?,
+            Fault::Crowd => self.crowd(&mut struck)?,
+            Fault::FullCache => self.fill_cache(&mut struck)?,
+            Fault::AddressTaken => self.take_address()?,
+            Fault::BothMastersKilled | Fault::WholeShardKilled | Fault::AllNodesKilled => {
+                self.outage(fault)?
+            }
         }
         Ok(struck)
     }

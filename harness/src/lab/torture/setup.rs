@@ -4,7 +4,7 @@ use std::fmt;
 use std::io;
 use std::path::Path;
 
-use super::{AnyFault, Fault, SHARDS, Strain, finished};
+use super::{Fault, SHARDS, finished};
 use crate::lab::cluster::{Cluster, Node, Program};
 
 /// The default of the directive `save`, which the launcher has turned off.
@@ -35,7 +35,7 @@ impl Setup {
     pub(super) const PLAIN: Self = Self { files: Files::AppendOnly, replicas: 1 };
 
     /// Returns a setup that one of these faults can strike. Consecutive seeds take them in turn.
-    pub(super) fn of_seed(seed: u64, among: &[AnyFault]) -> Self {
+    pub(super) fn of_seed(seed: u64, among: &[Fault]) -> Self {
         let both = |replicas| [Files::AppendOnly, Files::Snapshots].map(|files| Self { files, replicas });
         let all = [1, 0, 2].into_iter().flat_map(both);
         let fit: Vec<Self> = all.filter(|setup| among.iter().any(|fault| setup.admits(*fault))).collect();
@@ -43,13 +43,15 @@ impl Setup {
     }
 
     /// Whether the cluster has the replicas that this fault needs.
-    pub(super) fn admits(self, fault: AnyFault) -> bool {
+    pub(super) fn admits(self, fault: Fault) -> bool {
         match fault {
-            AnyFault::Basic(Fault::ReplicaLost) => self.replicas == 1,
-            AnyFault::Basic(Fault::ReplicaKilled | Fault::RolesChanged | Fault::ReplicaReplaced)
-            | AnyFault::Strain(Strain::ReplicaStalled | Strain::Crowd | Strain::AddressTaken) => {
-                self.replicas > 0
-            }
+            Fault::ReplicaLost => self.replicas == 1,
+            Fault::ReplicaKilled
+            | Fault::RolesChanged
+            | Fault::ReplicaReplaced
+            | Fault::ReplicaStalled
+            | Fault::Crowd
+            | Fault::AddressTaken => self.replicas > 0,
             _ => true,
         }
     }
@@ -96,8 +98,7 @@ mod tests {
     #[test]
     fn consecutive_seeds_take_each_setup_that_a_fault_can_strike() {
         for (fault, setups) in [(Fault::Paused, 6), (Fault::ReplicaKilled, 4), (Fault::ReplicaLost, 2)] {
-            let taken: BTreeSet<_> =
-                (7..13).map(|seed| Setup::of_seed(seed, &[AnyFault::Basic(fault)])).collect();
+            let taken: BTreeSet<_> = (7..13).map(|seed| Setup::of_seed(seed, &[fault])).collect();
             assert_eq!(taken.len(), setups, "{fault:?}");
         }
     }

@@ -28,38 +28,7 @@ const CACHED_BYTES: usize = 1000;
 const NEW_CACHED_KEYS: usize = 200;
 const NO_CACHE: [&str; 6] = ["CONFIG", "SET", "maxmemory", "0", "maxmemory-policy", "noeviction"];
 
-/// A fault that strains a node, or takes its place.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
-#[non_exhaustive]
-pub enum Strain {
-    /// A replica is paused while slots move, and may lose its link. Its master may be killed before
-    /// the node timeout.
-    ReplicaStalled,
-    /// A node gets SIGTERM, and is started again later.
-    Terminated,
-    /// A master runs a script for longer than the node timeout.
-    LongScript,
-    /// A node has as many clients as it allows. Its master may start again without its data.
-    Crowd,
-    /// A master reaches `maxmemory` with keys that it may evict, and takes a snapshot.
-    FullCache,
-    /// A master is killed, and a new node without its files starts at its address.
-    AddressTaken,
-}
-
 impl Striker<'_> {
-    /// Injects a strain, and undoes it.
-    pub(super) fn strain(&mut self, strain: Strain, struck: &mut Struck) -> io::Result<()> {
-        match strain {
-            Strain::ReplicaStalled => self.stall_replica(struck),
-            Strain::Terminated => self.terminate(struck),
-            Strain::LongScript => self.run_long_script(struck),
-            Strain::Crowd => self.crowd(struck),
-            Strain::FullCache => self.fill_cache(struck),
-            Strain::AddressTaken => self.take_address(),
-        }
-    }
-
     /// Returns a master and one of its replicas. It is one of `among`, unless that is empty.
     fn shard(&mut self, among: &[usize]) -> io::Result<Option<(usize, usize)>> {
         let mut shards = masters_and_replicas(self.cluster)?;
@@ -68,7 +37,7 @@ impl Striker<'_> {
         Ok(shards.get(at).map(|(master, of)| (*master, of[0])))
     }
 
-    fn stall_replica(&mut self, struck: &mut Struck) -> io::Result<()> {
+    pub(super) fn stall_replica(&mut self, struck: &mut Struck) -> io::Result<()> {
         let Some((master, replica)) = self.shard(self.moving)? else { return Ok(()) };
         let name = self.cluster.nodes[replica].id()?;
         self.cluster.nodes[replica].pause()?;
@@ -93,7 +62,7 @@ impl Striker<'_> {
         Ok(())
     }
 
-    fn terminate(&mut self, struck: &mut Struck) -> io::Result<()> {
+    pub(super) fn terminate(&mut self, struck: &mut Struck) -> io::Result<()> {
         let victim = self.random.below(self.cluster.nodes.len() as u64) as usize;
         // A master waits for its replica before it ends, so a failover excuses no loss.
         struck.handed_over = Some(victim);
@@ -105,7 +74,7 @@ impl Striker<'_> {
         self.cluster.nodes[victim].restart()
     }
 
-    fn run_long_script(&mut self, struck: &mut Struck) -> io::Result<()> {
+    pub(super) fn run_long_script(&mut self, struck: &mut Struck) -> io::Result<()> {
         let master = self.one_of(with_role(self.cluster, true)?);
         let key = probe(&self.cluster.nodes[master])?;
         let time = self.node_timeout_ms * 3 / 2 + self.random.below(self.node_timeout_ms);
@@ -118,7 +87,7 @@ impl Striker<'_> {
         Ok(())
     }
 
-    fn crowd(&mut self, struck: &mut Struck) -> io::Result<()> {
+    pub(super) fn crowd(&mut self, struck: &mut Struck) -> io::Result<()> {
         let Some((master, replica)) = self.shard(&[])? else { return Ok(()) };
         let victim = if self.random.below(3) == 0 { master } else { replica };
         let mut control = self.cluster.nodes[victim].connect()?;
@@ -137,7 +106,7 @@ impl Striker<'_> {
         control.ask(&["CONFIG", "SET", "maxclients", MAX_CLIENTS]).map(drop)
     }
 
-    fn fill_cache(&mut self, struck: &mut Struck) -> io::Result<()> {
+    pub(super) fn fill_cache(&mut self, struck: &mut Struck) -> io::Result<()> {
         let master = self.one_of(with_role(self.cluster, true)?);
         let Err(error) = self.fill_cache_of(master, struck) else { return Ok(()) };
         // On a busy machine the master may be replaced. It then closes the connections whose writes it holds.
@@ -193,7 +162,7 @@ impl Striker<'_> {
         Ok(())
     }
 
-    fn take_address(&mut self) -> io::Result<()> {
+    pub(super) fn take_address(&mut self) -> io::Result<()> {
         let Some((master, replica)) = self.shard(&[])? else { return Ok(()) };
         let name = self.cluster.nodes[master].id()?;
         if self.random.below(4) == 0 {

@@ -29,7 +29,7 @@ use self::round::Round;
 pub use self::trap::Phase;
 pub(super) use self::trap::Proxies;
 use super::evidence::with_views;
-use super::{AnyFault, Outage, Plan, Setup};
+use super::{Fault, Plan, Setup};
 use crate::lab::cluster::Cluster;
 use crate::lab::conform::{Coverage, conform};
 use crate::lab::history::Excused;
@@ -43,7 +43,7 @@ const SERIES_ROUNDS: u64 = 10;
 #[non_exhaustive]
 pub struct Summary {
     /// The number of finished rounds, by their fault and the phase in which it began.
-    pub rounds: BTreeMap<(AnyFault, Phase), u64>,
+    pub rounds: BTreeMap<(Fault, Phase), u64>,
     /// For each shape of a round, how many of its moves took place, and how many did not.
     pub moves: BTreeMap<Shape, [u64; 2]>,
     /// The number of finished rounds in each kind of cluster.
@@ -97,8 +97,8 @@ impl Summary {
     }
 }
 
-/// Runs the rounds of `plan` on up to `clusters` clusters at a time, with the faults of `among`, or
-/// with all if it is empty. The series have the seeds from [`Plan::seed`] on, and each one ends with its
+/// Runs the rounds of `plan` on up to `clusters` clusters at a time.
+/// The series have the seeds from [`Plan::seed`] on, and each one ends with its
 /// first violation. `told` receives a line for each round. `ended` receives the seed of each series, its
 /// result and its nodes, which have ended.
 ///
@@ -107,12 +107,10 @@ impl Summary {
 pub fn run(
     tool: &Path,
     plan: &Plan,
-    among: &[AnyFault],
     clusters: usize,
     told: impl Fn(&str) + Sync,
     ended: impl Fn(u64, &Summary, &Cluster) -> io::Result<()> + Sync,
 ) -> io::Result<Summary> {
-    let among = if among.is_empty() { &super::possible_faults() } else { among };
     let (begun, next, all) = (Instant::now(), AtomicU64::new(0), Mutex::new(Summary::default()));
     let work = || loop {
         let number = next.fetch_add(1, Ordering::Relaxed);
@@ -122,7 +120,7 @@ pub fn run(
             return Ok(());
         }
         let part = Plan { seed: plan.seed.wrapping_add(number), rounds, time, ..plan.clone() };
-        let (summary, cluster) = series(tool, &part, among, &told)?;
+        let (summary, cluster) = series(tool, &part, &told)?;
         ended(part.seed, &summary, &cluster)?;
         all.lock().unwrap_or_else(std::sync::PoisonError::into_inner).add(summary);
     };
@@ -134,17 +132,13 @@ pub fn run(
     Ok(all.into_inner().unwrap_or_else(std::sync::PoisonError::into_inner))
 }
 
-fn series(
-    tool: &Path,
-    plan: &Plan,
-    among: &[AnyFault],
-    told: &dyn Fn(&str),
-) -> io::Result<(Summary, Cluster)> {
+fn series(tool: &Path, plan: &Plan, told: &dyn Fn(&str)) -> io::Result<(Summary, Cluster)> {
     let (begun, mut random) = (Instant::now(), Random::new(plan.seed));
-    let setup = Setup::of_seed(plan.seed, among);
+    let among = plan.possible_faults();
+    let setup = Setup::of_seed(plan.seed, &among);
     // Outages are drawn twice as often, because only they make a whole shard start from its files.
-    let outages = among.iter().filter(|fault| matches!(fault, AnyFault::Outage(_)));
-    let among: Vec<AnyFault> = among.iter().chain(outages).copied().filter(|it| setup.admits(*it)).collect();
+    let outages = among.iter().filter(|fault| fault.is_outage());
+    let among: Vec<Fault> = among.iter().chain(outages).copied().filter(|it| setup.admits(*it)).collect();
     let mut cluster = setup.start(tool, plan.node_timeout_ms)?;
     let proxies = Proxies::before(&mut cluster)?;
     let mut summary = Summary::default();
@@ -162,7 +156,7 @@ fn series(
             // What a round draws depends on its races, so each round has numbers of its own.
             random: Random::new(random.bits()),
             node_timeout_ms: plan.node_timeout_ms,
-            ends_with_crash: random.below(3) == 0 && among.contains(&AnyFault::Outage(Outage::AllNodes)),
+            ends_with_crash: random.below(3) == 0 && among.contains(&Fault::AllNodesKilled),
             summary: &mut summary,
             what: &mut what,
         };

@@ -20,7 +20,7 @@ use crate::lab::load::{Load, Plan as LoadPlan, key_name};
 use crate::lab::random::Random;
 use crate::lab::roles::RoleWatch;
 use crate::lab::torture::fault::{Striker, Struck};
-use crate::lab::torture::{AnyFault, CLIENTS, CONFIRM_ONE_OF, Files, Outage, Setup, every_key, role};
+use crate::lab::torture::{CLIENTS, CONFIRM_ONE_OF, Fault, Files, Setup, every_key, role};
 
 const KEYS: u32 = 640;
 /// The pause of a client before each request, so that several clusters can share a processor.
@@ -46,7 +46,7 @@ pub(super) struct Round<'a> {
 
 impl Round<'_> {
     /// Saves keys, moves them while the fault strikes, and checks what has become of them.
-    pub(super) fn run(mut self, fault: AnyFault) -> io::Result<()> {
+    pub(super) fn run(mut self, fault: Fault) -> io::Result<()> {
         let shards = leftovers::shards_are_whole(self.cluster, self.setup.replicas)?;
         let nodes = self.addresses();
         let moves = Moves::draw(self.cluster, &mut self.random)?;
@@ -149,7 +149,7 @@ impl Round<'_> {
 
     /// Starts the jobs, injects the fault at a random step, and waits until the jobs have ended. Also returns
     /// the sources of the jobs that had begun before the fault.
-    fn strike(&mut self, moves: &Moves, fault: AnyFault) -> io::Result<(Phase, Vec<u16>, Struck)> {
+    fn strike(&mut self, moves: &Moves, fault: Fault) -> io::Result<(Phase, Vec<u16>, Struck)> {
         let trap = &self.proxies.trap;
         let step = trap.set(&mut self.random, moves.jobs(), self.setup.replicas > 0);
         let noise = Noise {
@@ -258,7 +258,7 @@ impl Round<'_> {
             self.save(&shards.concat())?;
         }
         *self.what += ", then a crash of all nodes";
-        self.striker(&[]).outage(Outage::AllNodes)?;
+        self.striker(&[]).outage(Fault::AllNodesKilled)?;
         self.summary.crashes_afterwards += 1;
         self.check_nodes(saved)
     }
