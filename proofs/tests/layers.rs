@@ -23,143 +23,93 @@ struct Layers {
     package: &'static str,
     folder: &'static str,
     order: &'static str,
-    /// The uses that go upwards, as `file -> module` or `module -> module`.
-    exceptions: &'static [&'static str],
 }
 
 const LAYERS: &[Layers] = &[
     Layers {
         package: "model",
         folder: "",
-        order: "clone_in_place < compact < types < mutation < rules < config < message < note < wire < input < effect < pace \
-                < state < text < route < protocol < paxos < migration < shard < views < migrate < recipe < check",
-        // An input holds a command or a report, which stand beside their rules. Seeded faults name the
-        // effects that they drop. The state holds the jobs of migrations, and a rule of another crate gets
-        // their inputs.
-        exceptions: &[
-            "state/fields.rs -> migration",
-            "state/mod.rs -> migration",
-            "state/own_rule.rs -> migration",
-            "protocol/own_rule.rs -> migration",
-            "protocol/own_rule/jobs.rs -> migration",
-            "state/fields.rs -> views",
-            "migration/step.rs -> views",
-            "migration/vocabulary.rs -> views",
-            "migration/words.rs -> views",
-            "input.rs -> protocol",
-            "mutation.rs -> effect",
-            "mutation.rs -> input",
-        ],
+        order: "clone_in_place < compact < types < mutation < rules < config < message < note < wire < vocabulary < input < effect \
+                < pace < state < text < route < protocol < paxos < migration < shard < views < migrate < recipe < check",
     },
     Layers {
         package: "model",
         folder: "check",
-        order: "limits meanings old_phrases random < cards < explore < spec < properties < language questions scenario < environment views < world < compare < retrace < hunt < simulate",
-        // A scenario is checked by building its world, and its scripts name the nodes of that world.
-        exceptions: &["check/scenario.rs -> world", "check/scenario/script.rs -> world"],
+        order: "limits meanings old_phrases random < cards < explore < spec < properties < questions scenario < environment views < world \
+                < language retrace < search < compare simulate",
     },
     Layers {
         package: "node",
         folder: "",
-        order: "seeded < disk < memory < resp < data < rdb < acl < config < observe < process_list < process < trace < net < io_threads < lua < engine \
-                < persistence replication < clients < commands < cluster < offline run",
-        // The engine holds the state of persistence and replication, and calls them at these places.
-        exceptions: &[
-            "engine/dispatch.rs -> replication",
-            "engine/limits.rs -> replication",
-            "engine/mod.rs -> persistence",
-            "engine/mod.rs -> replication",
-            "engine/scripts/running.rs -> replication",
-            "engine/session.rs -> replication",
-            "engine/shutdown.rs -> persistence",
-            "engine/shutdown.rs -> replication",
-        ],
+        order: "place seeded < disk < memory < resp < data < rdb < acl < config < observe < process_list < process < trace < net < io_threads < lua \
+                < persistence < shard < engine < storage < replication < shutdown < clients < commands < cluster < cron < offline run",
     },
     Layers {
         package: "node",
         folder: "engine",
-        order: "databases held_parts < clients outbox session tracking call command < names needs < evict < reclaim sweep < limits < long_values propagate moves \
-                < slot_loads slowlog standstill < commit gate < monitor < pubsub < access blocked dispatch transaction imports waits < repeat < shutdown < scripts",
-        // A session holds what its client waits for, and its open transaction.
-        exceptions: &["engine/session.rs -> blocked", "engine/session.rs -> transaction"],
+        order: "databases held_parts < clients outbox session tracking call command waiting < names needs hook < evict < reclaim sweep < limits pause \
+                < long_values propagate moves < blocks lineage replicas role stream unapplied < held_replies < held_requests \
+                < slot_loads slowlog standstill < commit gate < monitor < pubsub < refusals request postponed \
+                < access blocked decide dispatch transaction imports < copies repeat settings < shutdown < scripts",
     },
     Layers {
         package: "node",
         folder: "cluster",
         order: "settings < offline recorded < files < admission < bus handover views < step < migration < show < hook",
-        exceptions: &[],
     },
-    Layers {
-        package: "harness",
-        folder: "",
-        order: "input < text < report < admin < lab < cli",
-        exceptions: &[],
-    },
+    Layers { package: "harness", folder: "", order: "input < text < report < admin < lab < cli" },
     Layers {
         package: "harness",
         folder: "admin",
-        order: "resp < reshard observe < manager < readiness < audit < planner < operate < backup",
-        exceptions: &[],
+        order: "error < resp < client < observe < manager < findings < readiness < audit < reshard < planner < operate < backup",
     },
     Layers {
         package: "harness",
         folder: "lab",
         order: "ports < watchdog < launcher < proxy < random < client < dataset < cluster < gate < tools < solver < history < load < roles < takeover < timings \
                 < conform < replay < bench < demo < torture",
-        exceptions: &[],
     },
 ];
 
 const PLANNER: Layers = Layers {
     package: "harness",
     folder: "admin/planner",
-    order: "accepted < harmful < settings < server < snapshot < cluster < faults < strategy < request < options < words < cast < draft < crashes < trial < delays \
+    order: "accepted < harmful < settings < server < snapshot < faults < strategy < request < options < words < cast < draft < crashes < trial < delays \
             < evidence < tried < stored < laboratory < theorem < exposure < notes < doubts < answer < risks < estimate < comparison < reads < report < summary < briefing < saved < part < remedy < study \
             < preflight < unforwarded < unmodified < handover < failover < members < slots < moves < replace < repair < effort < guard < mod",
-    exceptions: &[],
 };
 
 /// The folders in which calls of methods count too.
 const INNER_LAYERS: &[Layers] = &[
     Layers {
+        package: "node",
+        folder: "",
+        // What drives the engine adds methods to its types, so the engine could call them without a path.
+        order: "place seeded disk memory resp data rdb acl config observe process_list process trace net io_threads lua persistence shard engine \
+                < storage < replication < shutdown < clients commands cluster cron offline run",
+    },
+    Layers {
         package: "model",
         folder: "migration",
-        order: "job vocabulary < shared < copy < handover < valkey < redis < words < bus < step < mod",
-        // The state holds the records of hand-overs, and inputs hold their calls. A hand-over begins as a
-        // job of Valkey's stream, so what begins or ends such a job asks the records and passes the end on.
-        exceptions: &["job -> handover", "vocabulary -> handover", "copy -> handover"],
+        order: "job < shared < copy < handover < control < valkey < redis < words < bus < step < mod",
     },
     Layers {
         package: "model",
         folder: "check/world",
-        // First come states and what a run notes, then the steps, and what is said about them. Some files
-        // of `store` put the steps together, and some of `verdict` take part in them.
-        order: "state store shell extension verdict/ballots verdict/tried < names \
-                < events reduce sample store/successors store/direct store/travel store/search verdict/moment \
-                < verdict story < hunt init sets",
-        exceptions: &[
-            // An edit reads the numbers of links, which stand beside their steps.
-            "check/world/store/edit.rs -> events",
-            // `World::without` names steps by their text.
-            "check/world/store/successors.rs -> story",
-            // Conditions, notes and properties of other crates read a state as the properties do.
-            "extension -> verdict",
-            "verdict/moment -> verdict",
-            "verdict/tried -> verdict",
-            // A promotion excuses the writes that lag explains, and changes their labels.
-            "verdict/ballots -> events",
-            "verdict/ballots -> verdict",
-        ],
+        // First come states and what a run notes, then what can happen, what is said about one step or state,
+        // all steps of a state, and what is said about runs.
+        order: "links < state store shell extension ballots tried < cluster names < events reduce sample < acted \
+                < describe violations < successors < verdict story < init",
     },
     PLANNER,
     Layers { folder: "admin/planner/handover", order: "job < assumptions < risks < mod", ..PLANNER },
     Layers {
         folder: "admin/readiness",
-        order: "answer < nodes < keys < context < users < clients < writes < replicas < formats < large < reach < room \
+        order: "answer < obstacle < replacement < nodes < keys < context < users < clients < writes < replicas < formats < large < reach < room \
                 < shard < moves < successor < needs < prospect < mod",
         ..PLANNER
     },
-    Layers { folder: "admin/planner/repair", order: "trouble < shell < search < checked < mod", ..PLANNER },
+    Layers { folder: "admin/planner/repair", order: "trouble < shell < search < repairer < mod", ..PLANNER },
     Layers {
         folder: "admin/planner/slots",
         order: "script < pair < jobs < crashes < reads < mod",
@@ -188,21 +138,16 @@ impl Layers {
         let misplaced = &listed ^ &modules.values().map(String::as_str).collect();
         let mut mistakes =
             Vec::from_iter(misplaced.iter().map(|it| format!("{it} is not in both the folder and the list")));
-        let (mut needless, mut downwards) = (self.exceptions.to_vec(), 0);
+        let mut downwards = 0;
         for Use { user: file, used, item } in uses {
             let Some((user, used)) = modules.get(file).zip(modules.get(used)) else { continue };
             let Some((from, to)) = self.layer(user).zip(self.layer(used)) else { continue };
             downwards += usize::from(from > to);
             if from < to {
-                let names = [format!("{file} -> {used}"), format!("{user} -> {used}")];
-                match self.exceptions.iter().find(|it| names.contains(&it.to_string())) {
-                    Some(exception) => needless.retain(|it| it != exception),
-                    None => mistakes.push(format!("{file} -> {used} goes upwards: {item}")),
-                }
+                mistakes.push(format!("{file} -> {used} goes upwards: {item}"));
             }
         }
         assert!(downwards >= 3, "{}: only {downwards} uses were found", self.folder);
-        mistakes.extend(needless.iter().map(|it| format!("the exception {it} is not needed")));
         mistakes
     }
 }
@@ -236,20 +181,25 @@ fn the_harness_has_layers() {
     modules_use_only_their_own_layer_and_those_below("harness");
 }
 
-/// Each file has a layer of its own, and none has an exception.
+/// Each file has a layer of its own.
 #[test]
 fn the_layers_of_the_planner_allow_no_circle() {
     let source = Crate::read(PLANNER.package);
     for file in source.files.iter().filter(|file| file.name.starts_with(PLANNER.folder)) {
         let (folder, name) = file.name.trim_end_matches(".rs").rsplit_once('/').expect("a folder");
         let layers = INNER_LAYERS.iter().find(|it| it.folder == folder).expect(folder);
-        assert!(layers.layer(name).is_some() && layers.exceptions.is_empty(), "{}", file.name);
+        assert!(layers.layer(name).is_some(), "{}", file.name);
         assert!(layers.order.split('<').all(|layer| layer.split_whitespace().count() == 1), "{folder}");
     }
 }
 
-/// Whether a source file sends INFO, or judges a field that `admin/observe` has an accessor for.
-fn reads_info_itself(source: &str) -> bool {
+/// Whether a source file builds a request for INFO.
+fn sends_info(source: &str) -> bool {
+    String::from_iter(code(source).split_whitespace()).contains("[\"INFO\"")
+}
+
+/// Whether a source file judges a field that `admin/observe` has an accessor for.
+fn judges_info(source: &str) -> bool {
     const FIELDS: [&str; 7] = [
         "role",
         "master_link_status",
@@ -260,31 +210,21 @@ fn reads_info_itself(source: &str) -> bool {
         "slave_unapplied_write",
     ];
     let code: String = code(source).split_whitespace().collect();
-    code.contains("[\"INFO\"") || FIELDS.iter().any(|field| code.contains(&format!("(\"{field}\"")))
+    FIELDS.iter().any(|field| code.contains(&format!("(\"{field}\"")))
 }
 
 /// A second reader gives "linked" or "loading" a second meaning, and then commands disagree.
 #[test]
 fn the_tool_reads_info_through_one_module() {
-    const EXCEPTIONS: [&str; 7] = [
-        // It counts keys inside a transaction.
-        "admin/manager/hidden.rs",
-        // It names the request for the limit of its reply, and reads no field.
-        "admin/reshard/limits.rs",
-        // These need the raw reply: each replica's offset, a refusal, a new connection, each database.
-        "admin/reshard/confirm.rs",
-        "admin/reshard/guard/mod.rs",
-        "admin/reshard/peer.rs",
-        "admin/reshard/scan.rs",
-        // It reads a long section in place of refused counts.
-        "admin/reshard/withheld.rs",
-    ];
-    assert!(reads_info_itself("node.says(\n\"loading\", \"1\")"));
-    let source = Crate::read("harness");
-    let readers =
-        source.files.iter().filter(|file| reads_info_itself(&file.text)).map(|file| file.name.as_str());
-    let outside = readers.filter(|name| name.starts_with("admin/") && !name.starts_with("admin/observe/"));
-    assert_eq!(BTreeSet::from_iter(outside), EXCEPTIONS.into(), "use observe::Reading");
+    assert!(judges_info("node.says(\n\"loading\", \"1\")"));
+    for file in Crate::read("harness").files.iter().filter(|file| file.name.starts_with("admin/")) {
+        let name = file.name.as_str();
+        assert_eq!(sends_info(&file.text), name == "admin/client/info.rs", "{name}: use client::info");
+        assert!(
+            !judges_info(&file.text) || name.starts_with("admin/observe/"),
+            "{name}: use observe::Reading"
+        );
+    }
 }
 
 /// `operate/destroy.rs` gets these commands from the model, after a fresh reading.
@@ -356,7 +296,7 @@ fn uses_are_seen_through_lists_and_re_exports() {
 }
 
 /// Returns the mistakes of a small folder whose lowest file has this code.
-fn mistakes_with(low: &str, exceptions: &'static [&'static str]) -> Vec<String> {
+fn mistakes_with(low: &str) -> Vec<String> {
     let source = Crate::of([
         ("x/y/mod.rs", "pub use high::Item;\nuse low::{A, B};\nstruct Top;"),
         ("x/y/high/mod.rs", "pub use deep::Item;"),
@@ -367,7 +307,7 @@ fn mistakes_with(low: &str, exceptions: &'static [&'static str]) -> Vec<String> 
         ("x/y/low.rs", low),
         ("x/mod.rs", ""),
     ]);
-    let layers = Layers { package: "", folder: "x/y", order: "low < high < mod", exceptions };
+    let layers = Layers { package: "", folder: "x/y", order: "low < high < mod" };
     layers.mistakes(&source, &source.named().into_iter().chain(source.called()).collect())
 }
 
@@ -383,19 +323,11 @@ fn each_kind_of_use_that_goes_upwards_is_a_mistake() {
         ("fn f() { all.map(World::take) }", "high", "take()"),
         ("fn f() { first().two_words() }", "high", "two_words()"),
     ] {
-        assert_eq!(mistakes_with(code, &[]), [format!("x/y/low.rs -> {used} goes upwards: {item}")]);
+        assert_eq!(mistakes_with(code), [format!("x/y/low.rs -> {used} goes upwards: {item}")]);
     }
     for code in
         ["pub(in crate::x::y) fn f() { list.take(1) }", "impl Other {\n    fn f(&self) { self.take() }\n}"]
     {
-        assert_eq!(mistakes_with(code, &[]), [""; 0]);
-    }
-}
-
-#[test]
-fn an_exception_must_be_needed() {
-    for exception in [&["x/y/low.rs -> high"], &["low -> high"]] {
-        assert_eq!(mistakes_with("use super::Item;", exception), [""; 0]);
-        assert_eq!(mistakes_with("", exception), [format!("the exception {} is not needed", exception[0])]);
+        assert_eq!(mistakes_with(code), [""; 0]);
     }
 }

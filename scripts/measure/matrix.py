@@ -66,7 +66,7 @@ class Case:
         if budget := {"restart": "crashes", "failure": "deaths"}.get(self.fault):
             lines = ["[faults]", f"{budget} = {{ times = 1, nodes = {victims} }}".replace("'", '"')]
         elif self.fault == "partition":
-            lines = [f'[[directives]]\nnodes = ["{node}"]\npartitions = 1' for node in victims]
+            lines = ["[faults]", "partitions = [", *(f'    {{ times = 1, nodes = ["{node}"] }},' for node in victims), "]"]
             options.append("most_faults = 1")
         lines += ["[options]", *options] if options else []
         path = FOLDER / f"{self.name}.toml"

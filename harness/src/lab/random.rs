@@ -1,4 +1,5 @@
-//! Random numbers that a seed can reproduce (splitmix64).
+//! Random numbers that a seed can reproduce (splitmix64). Tests and reports name their seeds, so the
+//! numbers must not change with the release of a library.
 
 /// A source of random numbers.
 #[derive(Clone, Debug)]

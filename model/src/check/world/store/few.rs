@@ -3,7 +3,8 @@
 use core::ops::{Deref, DerefMut};
 
 /// A short list in an array. So a state is copied as one piece of memory, which happens at the
-/// beginning of each step. A list that is longer than the array is on the heap.
+/// beginning of each step. A list that is longer than the array is on the heap. `SmallVec` copies item
+/// by item, and takes about twice as long for a copy with one change.
 #[derive(Clone, Debug)]
 pub(crate) struct Few<T, const N: usize> {
     here: [T; N],
