@@ -439,9 +439,9 @@ pub(super) mod tests {
         let page = world(&checked);
         for part in [
             "<h2>Aborted migration hides a new key (H12)</h2>\n<p>A client creates a key during a migration",
-            "<b>Source</b>: <a href=\"https://github.com/redis/redis/issues/4937\">redis #4937</a>",
-            "<b>Fixed by</b>: no rule. The source does not know",
-            "<li><b>redis-server</b>: the same. Nodes of this server have the bug",
+            "<strong>Source</strong>: <a href=\"https://github.com/redis/redis/issues/4937\">redis #4937</a>",
+            "<strong>Fixed by</strong>: no rule. The source does not know",
+            "<li><strong>redis-server</strong>: the same. Nodes of this server have the bug",
         ] {
             assert!(page.contains(part), "no {part:?} in {page}");
         }
@@ -455,7 +455,7 @@ pub(super) mod tests {
         scenario.rules = "hardened".into();
         let checked = shown(&scenario);
         let page = world(&checked);
-        assert!(page.contains("were not repeated") && !page.contains("redis-server</b>"), "{page}");
+        assert!(page.contains("were not repeated") && !page.contains("redis-server</strong>"), "{page}");
     }
 
     #[test]

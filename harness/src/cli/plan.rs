@@ -10,7 +10,7 @@ use slotproof::admin::manager::{Reshard, is_doubt};
 use slotproof::admin::operate::{self, FixOptions};
 use slotproof::admin::planner::{
     Answer, Change, Faults, Limits, MoveOptions, MoveTerms, Repair, SavedCluster, Server, Strategy, Tool,
-    plan_repair, report_replacement, report_slots, report_with,
+    plan_repair, report, report_replacement, report_slots,
 };
 use slotproof::admin::{Error, Result};
 use slotproof::report::check::limits;
@@ -250,8 +250,8 @@ fn work(args: &Plan) -> Result<Exit> {
         out::aside("This plan is for the command without --discard-last-copy, which gives keys up.");
     }
     let planned = |change: Change| match &saved {
-        Some(saved) => saved.report_for(&change, &limits, args.by, terms.strategy),
-        None => report_with(&entry, &access, &change, &limits, args.by, terms),
+        Some(saved) => saved.report(&change, &limits, terms.strategy),
+        None => report(&entry, &access, &change, &limits, terms),
     };
     let report = match &args.what {
         What::Fix { .. } | What::Replace { .. } if saved.is_some() => {
@@ -265,8 +265,8 @@ fn work(args: &Plan) -> Result<Exit> {
         }
         What::Replace { .. } => report_replacement(&entry, node, &access, &limits),
         What::Reshard { how, .. } => match (how.named_slots(), &saved) {
-            (Some(slots), Some(saved)) => saved.report_slots(slots, &limits, args.by, terms.strategy),
-            (Some(slots), None) => report_slots(&entry, &access, slots, &limits, args.by, terms),
+            (Some(slots), Some(saved)) => saved.report_slots(slots, &limits, terms.strategy),
+            (Some(slots), None) => report_slots(&entry, &access, slots, &limits, terms),
             _ if how.from.is_none() || how.to.is_none() => {
                 Err(Error::Failed("a plan asks no questions: give --to, and --from or --ranges".into()))
             }

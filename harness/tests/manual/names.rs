@@ -4,7 +4,7 @@
 mod paths {
     use slotproof::audit::{Kind, audit_saved, kinds};
     use slotproof::manager::{SavedViews, is_doubt};
-    use slotproof::planner::{SavedCluster, report, report_for, report_with};
+    use slotproof::planner::{SavedCluster, report};
     use slotproof::report::picture::diagram;
     use slotproof_model::check::simulate;
     use slotproof_model::migrate::{AfterReply, Request, Transfer};

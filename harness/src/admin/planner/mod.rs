@@ -102,41 +102,17 @@ const MEMBER_STAYS: &str = "the new master does not fail permanently while it is
 /// Plans a change of the cluster that the node at `entry` (`host:port`) belongs to.
 ///
 /// # Errors
-/// When the cluster is not in order, the change is not possible, or a node does not answer.
-pub fn report(entry: &str, access: &Access, change: &Change, limits: &Limits) -> Result<Report> {
-    report_for(entry, access, change, limits, limits.by, Strategy::Auto)
-}
-
-/// Like [`report`], for a tool that replaces [`Limits::by`], and for the way in which it moves slots.
-///
-/// # Errors
-/// As [`report`], and when the slots cannot move in this way.
-pub fn report_for(
+/// When the cluster is not in order, the change is not possible on these terms, or a node does not answer.
+pub fn report(
     entry: &str,
     access: &Access,
     change: &Change,
     limits: &Limits,
-    tool: Tool,
-    strategy: Strategy,
-) -> Result<Report> {
-    report_with(entry, access, change, limits, tool, strategy.into())
-}
-
-/// Like [`report_for`], with all terms of a move.
-///
-/// # Errors
-/// As [`report_for`].
-pub fn report_with(
-    entry: &str,
-    access: &Access,
-    change: &Change,
-    limits: &Limits,
-    tool: Tool,
     terms: MoveTerms,
 ) -> Result<Report> {
-    let way = Way { tool, ..Way::default() };
+    let way = Way { tool: limits.by, ..Way::default() };
     let (mut survey, found) = at_rest(entry, access)?;
-    let how = (limits, tool, terms);
+    let how = (limits, terms);
     let (gone, part, steps): (_, Box<dyn Part>, _) = match change {
         Change::Reshard(wanted) => return plan_moves(survey, &found, |it| wanted.moves(it), how),
         Change::Rebalance(wanted) => return plan_moves(survey, &found, |it| wanted.moves(it), how),
@@ -185,20 +161,19 @@ fn removal(survey: &mut Survey, name: &str) -> Result<(members::Leaver, Vec<Step
     Ok((members::Leaver { id, is_replaced: false, unlinked }, removable(survey, id, Consent::Spare)?))
 }
 
-/// Like [`report_with`], for `reshard --ranges`: these slots move to the master `to`.
+/// Like [`report`], for `reshard --ranges`: these slots move to the master `to`.
 ///
 /// # Errors
-/// As [`report_for`], and when that master owns all these slots.
+/// As [`report`], and when that master owns all these slots.
 pub fn report_slots(
     entry: &str,
     access: &Access,
     (slots, to): (&[u16], &str),
     limits: &Limits,
-    tool: Tool,
     terms: MoveTerms,
 ) -> Result<Report> {
     let (slots, (survey, found)) = (existing(slots)?, at_rest(entry, access)?);
-    plan_moves(survey, &found, |it| moves_of_slots(it, &slots, to), (limits, tool, terms))
+    plan_moves(survey, &found, |it| moves_of_slots(it, &slots, to), (limits, terms))
 }
 
 fn moves_of_slots(survey: &Survey, slots: &SlotSet, to: &str) -> Result<Vec<Move>> {
@@ -208,54 +183,45 @@ fn moves_of_slots(survey: &Survey, slots: &SlotSet, to: &str) -> Result<Vec<Move
 }
 
 impl SavedCluster {
-    /// Like [`report_for`], without a connection. The verdict is never SAFE.
+    /// Like [`report`], without a connection. The verdict is never SAFE.
     ///
     /// # Errors
     /// When the cluster is not in order, or the change is not possible or adds a node.
-    pub fn report_for(
-        &self,
-        change: &Change,
-        limits: &Limits,
-        tool: Tool,
-        strategy: Strategy,
-    ) -> Result<Report> {
-        let how = (limits, tool, strategy);
+    pub fn report(&self, change: &Change, limits: &Limits, strategy: Strategy) -> Result<Report> {
+        let how = (limits, strategy);
         match change {
             Change::Reshard(wanted) => self.plan_saved_moves(|it| wanted.moves(it), how),
             Change::Rebalance(wanted) => self.plan_saved_moves(|it| wanted.moves(it), how),
             Change::AddNode(_) => {
                 Err(failed("saved views do not show the new node: plan this on the live cluster"))
             }
-            Change::DelNode(name) => self.plan_saved_part(|it| Ok(removal(it, name)?.0), limits, tool),
-            Change::Failover(way) => {
-                self.plan_saved_part(|it| failover::Successor::find(it, *way), limits, tool)
-            }
+            Change::DelNode(name) => self.plan_saved_part(|it| Ok(removal(it, name)?.0), limits),
+            Change::Failover(way) => self.plan_saved_part(|it| failover::Successor::find(it, *way), limits),
         }
     }
 
     /// Like [`report_slots`], without a connection. The verdict is never SAFE.
     ///
     /// # Errors
-    /// As [`Self::report_for`].
+    /// As [`Self::report`].
     pub fn report_slots(
         &self,
         (slots, to): (&[u16], &str),
         limits: &Limits,
-        tool: Tool,
         strategy: Strategy,
     ) -> Result<Report> {
-        self.plan_saved_moves(|it| moves_of_slots(it, &existing(slots)?, to), (limits, tool, strategy))
+        self.plan_saved_moves(|it| moves_of_slots(it, &existing(slots)?, to), (limits, strategy))
     }
 
     fn plan_saved_moves(
         &self,
         moves: impl FnOnce(&Survey) -> Result<Vec<Move>>,
-        (limits, tool, strategy): (&Limits, Tool, Strategy),
+        (limits, strategy): (&Limits, Strategy),
     ) -> Result<Report> {
         let (mut survey, cluster, notes) = self.read()?;
         in_order(&survey, &Findings::of_slots(&survey))?;
         let moves = moves(&survey)?;
-        Moves::new(&mut survey, (cluster, notes), &moves, tool, strategy.into())?
+        Moves::new(&mut survey, (cluster, notes), &moves, limits.by, strategy.into())?
             .plan_saved(&mut survey, limits)
     }
 
@@ -263,11 +229,16 @@ impl SavedCluster {
         &self,
         part: impl FnOnce(&mut Survey) -> Result<P>,
         limits: &Limits,
-        tool: Tool,
     ) -> Result<Report> {
         let (mut survey, cluster, notes) = self.read()?;
         let part = Box::new(part(&mut survey)?);
-        study::answer(&cluster, &survey.entry, &[part], (limits, Way { tool, ..Way::default() }), notes)
+        study::answer(
+            &cluster,
+            &survey.entry,
+            &[part],
+            (limits, Way { tool: limits.by, ..Way::default() }),
+            notes,
+        )
     }
 }
 
@@ -282,12 +253,12 @@ fn plan_moves(
     mut survey: Survey,
     found: &Findings,
     moves: impl FnOnce(&Survey) -> Result<Vec<Move>>,
-    (limits, tool, terms): (&Limits, Tool, MoveTerms),
+    (limits, terms): (&Limits, MoveTerms),
 ) -> Result<Report> {
     in_order(&survey, found)?;
     let moves = moves(&survey)?;
     survey.require_databases(&moves)?;
-    let moves = Moves::read(&mut survey, &moves, tool, terms)?;
+    let moves = Moves::read(&mut survey, &moves, limits.by, terms)?;
     Ok(moves.plan(&mut survey, limits)?.0)
 }
 
