@@ -161,7 +161,7 @@ impl Cluster<'_> {
     /// Returns the position of the legitimate node for a slot. Of all running nodes that claim the
     /// slot for themselves, it is the one with the greatest config epoch. If two have the same
     /// epoch, it is the one with the greater name: the other node will take a new epoch.
-    pub(crate) fn legitimate(&self, slot: Slot) -> Option<usize> {
+    pub fn legitimate(&self, slot: Slot) -> Option<usize> {
         let claims = |n: &NodeView<'_>| n.live && n.state.owner(slot).is_some_and(|p| p.id == n.state.me());
         let rank = |i: &usize| (self.nodes[*i].state.myself().config_epoch, self.nodes[*i].state.me());
         (0..self.nodes.len()).filter(|&i| claims(&self.nodes[i])).max_by_key(rank)
@@ -174,7 +174,7 @@ impl Cluster<'_> {
     }
 
     /// Returns the masters that may vote: those that own a slot, whether they run or not.
-    pub(crate) fn voters(&self) -> BTreeSet<NodeId> {
+    pub fn voters(&self) -> BTreeSet<NodeId> {
         voters_among(self.nodes.iter().map(|n| n.state))
     }
 
