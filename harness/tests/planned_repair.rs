@@ -48,6 +48,8 @@ struct Left {
     /// If `plan fix` must refuse: a part of its message, and the steps with which an operator then
     /// finishes the change.
     refusal: Option<(&'static str, &'static str)>,
+    /// Replaces `refusal` on Redis, whose source still names a target that has been replaced.
+    refusal_on_redis: Option<(&'static str, &'static str)>,
     /// The exit status of `redis-cli --cluster fix`, and the number of keys that clients do not
     /// find afterwards.
     redis_cli: (i32, usize),
@@ -57,8 +59,15 @@ struct Left {
 }
 
 /// A state that both tools repair. The states below name only what differs from it.
-const REPAIRED: Left =
-    Left { what: "", start: Start::Masters, steps: "", refusal: None, redis_cli: (0, 0), late: None };
+const REPAIRED: Left = Left {
+    what: "",
+    start: Start::Masters,
+    steps: "",
+    refusal: None,
+    refusal_on_redis: None,
+    redis_cli: (0, 0),
+    late: None,
+};
 
 const STATES: &[Left] = &[
     Left { what: "reshard, after IMPORTING", steps: "import", ..REPAIRED },
@@ -148,12 +157,10 @@ const STATES: &[Left] = &[
         ..REPAIRED
     },
     // In the next two states redis-cli does nothing, because the dead master does not answer.
-    // `plan fix` repairs the slot, and then reports that master.
     Left {
         what: "reshard, the source died, and its replica replaced it",
         start: Start::Replicas,
         steps: "import, migrate, move 4, stop A, elect a",
-        refusal: Some(("a node does not answer", "")),
         redis_cli: (1, 4),
         ..REPAIRED
     },
@@ -161,7 +168,7 @@ const STATES: &[Left] = &[
         what: "reshard, the target died, and its replica replaced it",
         start: Start::Replicas,
         steps: "import, migrate, move 4, stop B, elect b",
-        refusal: Some(("a node does not answer", "")),
+        refusal_on_redis: Some(("With --fix-with-unreachable-masters", "fix without the dead")),
         redis_cli: (1, 4),
         ..REPAIRED
     },
@@ -285,6 +292,10 @@ fn go_on(cluster: &mut Cluster, steps: &str, written: &mut Written) -> io::Resul
                     let failed = |flags: &str| flags.split(',').any(|flag| flag == "fail");
                     c.all(|n| Ok(n.view()?.iter().any(|seen| failed(&seen.flags))))
                 })?;
+            }
+            ["fix", "without", "the", "dead"] => {
+                let entry = node(cluster, "A").address();
+                operate(&["fix", &entry, "--yes", "--fix-with-unreachable-masters"], "")?.success()?;
             }
             ["meet", new, known] => {
                 let (new, known) = (node(cluster, new), node(cluster, known));
@@ -467,6 +478,8 @@ fn expect(is_expected: bool, out: &Output, lost: usize) -> io::Result<()> {
 
 fn planned<'a>(program: &Program, states: impl Iterator<Item = &'a Left>) {
     each(states, |left| {
+        let of_redis = left.refusal_on_redis.filter(|_| matches!(program, Program::Redis));
+        let left = &Left { refusal: of_redis.or(left.refusal), ..*left };
         let (out, lost) = repaired(program, left, plan_fix, false)?;
         let is_expected = match left.refusal {
             None => out.status.success(),

@@ -329,7 +329,7 @@ fn fix(
             Err(Error::StaysOut(..)) if !others.is_empty() => {}
             planned => drop(planned?),
         }
-        (options.search_multiple_owners, options.only_explored) = (true, true);
+        (options.search_multiple_owners, options.is_planned) = (true, true);
         operate::fix(&mut Terminal::new()?, entry, access, &options, how)?;
         return Ok(Exit::Success);
     }

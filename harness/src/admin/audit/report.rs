@@ -91,7 +91,8 @@ impl Report {
                     (it.text, it.kind, it.weight) = (it.to_string(), Kind::RefusedRequest, Weight::Obstacle);
                     groups.entry(it.kind).or_default().push(it);
                 }
-                // The user of a monitor need not see the users of the nodes, so other open questions are no problems.
+                // The user of a monitor need not see the users of the nodes, so other open questions are
+                // no problems.
                 _ => match questions.iter_mut().find(|(first, _)| first.kind == it.kind) {
                     Some((_, others)) => *others += 1,
                     None => questions.push((it, 0)),

@@ -66,7 +66,8 @@ pub fn backup(console: &mut dyn Console, entry: &str, access: &Access, directory
     Ok(())
 }
 
-/// Names the masters that may have restarted since the readings of this survey, and so sent a dump without their keys.
+/// Names the masters that may have restarted since the readings of this survey, and so sent a dump
+/// without their keys.
 fn restarts(survey: &Survey) -> Vec<String> {
     let mut now = survey.again().ok();
     now.iter_mut().for_each(Survey::read_info);

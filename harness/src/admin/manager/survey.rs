@@ -9,9 +9,9 @@ use std::time::Duration;
 use slotproof_model::recipe::membership::neediest_master;
 use slotproof_model::{Address, Flags, NodeId, SLOTS, Saved, SavedNode, Slot, SlotSet};
 
-use super::Move;
 use super::facts::Facts;
 use super::parallel::side_by_side;
+use super::{Move, counted};
 use crate::admin::client::limits::MAX_NODES;
 use crate::admin::client::{Access, Origin, Peer};
 use crate::admin::observe::{Reading, login_obstacle};
@@ -447,8 +447,23 @@ impl Survey {
         Err(failed(format!("{which}{}\n{}", first.why, self.ways_back())))
     }
 
+    /// Refuses a repair of slots while a master that does not answer [may have keys](Self::missed).
+    pub(crate) fn none_is_missed(&self) -> Result<()> {
+        let away = Vec::from_iter(self.missed().map(|absent| absent.why.to_string()));
+        if away.is_empty() {
+            return Ok(());
+        }
+        Err(failed(format!(
+            "*** Fixing slots is dangerous, because there is no answer from {}: {}\n{}. slotproof cluster info says why no replica \
+             has replaced a master. With --fix-with-unreachable-masters the slots of such a master are given to others, and its keys are lost",
+            counted(away.len(), "master"),
+            away.join("; "),
+            self.ways_back()
+        )))
+    }
+
     /// Says what an operator can do about nodes that do not answer.
-    pub(crate) fn ways_back(&self) -> String {
+    fn ways_back(&self) -> String {
         format!(
             "Start a node that does not run. If nodes run at new addresses, slotproof cluster fix {0} \
              --node HOST:PORT,... introduces them again with CLUSTER MEET. slotproof cluster del-node {0} \

@@ -35,8 +35,7 @@ use crate::admin::findings::{Findings, Kind, wait_for_agreement};
 use crate::admin::manager::jobs::{Job, Jobs};
 use crate::admin::manager::outside;
 use crate::admin::manager::{
-    Console, JOINING, Permit, Survey, copies, counted, introduce, left_unfinished, moved, not_explored,
-    within,
+    Console, JOINING, Permit, Survey, copies, introduce, left_unfinished, moved, not_explored, within,
 };
 use crate::admin::planner::MoveOptions;
 use crate::admin::{Result, failed};
@@ -70,8 +69,9 @@ pub struct FixOptions {
     pub accept_misplaced: bool,
     /// Whether slots without an owner and without keys are assigned. A forgotten master then loses their keys.
     pub accept_empty_slots: bool,
-    /// Whether it stops at a repair of slots that was not explored, or that can destroy a key.
-    pub only_explored: bool,
+    /// Whether it runs for `plan fix --yes`. It then stops at a repair of slots that was not explored, or that
+    /// can destroy a key. Like the plan, it only reports a silent node that has no keys of its own.
+    pub is_planned: bool,
 }
 
 /// Repairs the cluster as far as possible.
@@ -142,16 +142,9 @@ fn repair(
     }
     if !options.with_unreachable_masters {
         survey.is_no_lone_shard()?;
-    }
-    let away: Vec<String> = survey.missed().map(|absent| absent.why.to_string()).collect();
-    if !away.is_empty() && !found.is_good() && !options.with_unreachable_masters {
-        return Err(failed(format!(
-            "*** Fixing slots is dangerous, because there is no answer from {}: {}\n{}. slotproof cluster info says why no replica \
-             has replaced a master. With --fix-with-unreachable-masters the slots of such a master are given to others, and its keys are lost",
-            counted(away.len(), "master"),
-            away.join("; "),
-            survey.ways_back()
-        )));
+        if !found.is_good() {
+            survey.none_is_missed()?;
+        }
     }
     let open = survey.marked_slots();
     let shared = found.of(Kind::SlotWithSeveralOwners).filter_map(|it| it.slot);
@@ -216,7 +209,7 @@ fn repair(
     outside::no_unused_backup(&mut survey)?;
     slots.doubts.extend(read_back(console, &survey, options.restore_kept)?);
     // With all addresses, the roles come next, and the audit reports a node that is still missing.
-    if options.with_unreachable_masters || !options.other_nodes.is_empty() {
+    if options.with_unreachable_masters || options.is_planned || !options.other_nodes.is_empty() {
         return with_doubts(Ok(()), &slots.doubts);
     }
     survey.all_answer().or_else(|e| with_doubts(Err(e), &slots.doubts))?;

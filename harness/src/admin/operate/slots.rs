@@ -59,7 +59,7 @@ impl<'a> SlotRepairs<'a> {
         owner: NodeId,
     ) -> Result<Rc<CheckedRepair>> {
         let (repair, is_new) = self.repairer.check(slot, owner);
-        if self.options.only_explored && !repair.destroys_nothing() {
+        if self.options.is_planned && !repair.destroys_nothing() {
             return Err(failed(format!(
                 "{repair}\nIt was not sent. slotproof cluster fix sends it nevertheless"
             )));

@@ -192,6 +192,9 @@ fn examine(entry: &str, access: &Access, limits: &Limits) -> Result<(Survey, Rep
             absent.why
         )));
     }
+    if !found.is_good() {
+        survey.none_is_missed()?;
+    }
     manager::copies::none_ahead_of_repair(&survey)?;
     let mut repair = Repair { entry: entry.into(), ..Repair::default() };
     if found.has(Kind::Stranger) {
