@@ -51,13 +51,13 @@ pub struct RdbFile {
 
 impl RdbFile {
     /// Starts a file. `compress` is `rdbcompression`, `checksum` is `rdbchecksum`. The file has version
-    /// 10, so Redis cannot read it if it gets a hash with expiring fields.
+    /// 10, so it has no idempotent producers, and Redis cannot read it if it gets a hash with expiring fields.
     pub fn new(compress: bool, checksum: bool, limits: EncodingLimits) -> Self {
         Self::in_dialect(None, compress, checksum, limits)
     }
 
     /// Like [`RdbFile::new`]. `dialect` is present if the data of the file will need it.
-    pub(crate) fn in_dialect(
+    pub fn in_dialect(
         dialect: Option<Dialect>,
         compress: bool,
         checksum: bool,

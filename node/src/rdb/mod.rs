@@ -31,7 +31,7 @@ pub use file::RdbFile;
 pub use item::{BadFile, Item};
 pub use load::RdbReader;
 pub(crate) use seal::{Piece, Sealer};
-pub(crate) use support::Dialect;
+pub use support::Dialect;
 
 /// The RDB version of Redis 7.0, which is written unless the data needs a later `Dialect`.
 pub const RDB_VERSION: u16 = 10;

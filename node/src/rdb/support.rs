@@ -18,7 +18,7 @@ pub(super) const fn is_readable(version: u16) -> bool {
 /// The form of data for which version 10 has none: hashes with expiring fields, and streams with
 /// idempotent producers. Neither server reads that of the other one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Dialect {
+pub enum Dialect {
     /// Version 12, which Redis reads since 7.4.
     #[default]
     Redis,

@@ -1,7 +1,7 @@
 //! Any bytes as a file with a data set, which comes from a disk or from a master.
 
-use slotproof_node::data::EncodingLimits;
-use slotproof_node::rdb::{BadFile, Item, RdbFile, RdbReader};
+use slotproof_node::data::{EncodingLimits, Value};
+use slotproof_node::rdb::{BadFile, Dialect, Item, RdbFile, RdbReader};
 
 use super::held;
 
@@ -49,7 +49,9 @@ pub fn rdb_files(data: &[u8]) {
     for piece in [1, 13, 500] {
         assert!(read(data, piece) == whole, "in pieces of {piece}");
     }
-    let mut file = RdbFile::new(true, true, EncodingLimits::default());
+    let has_producers = |it: &Item| matches!(it, Item::Key { value: Value::Stream(stream), .. } if stream.producers().is_some());
+    let dialect = items.iter().any(has_producers).then_some(Dialect::Redis8);
+    let mut file = RdbFile::in_dialect(dialect, true, true, EncodingLimits::default());
     let keys = items.iter().filter(|item| matches!(item, Item::Key { .. }));
     for item in keys.clone() {
         if let Item::Key { db, key, value, expiry, used } = item {
