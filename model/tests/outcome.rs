@@ -340,6 +340,16 @@ fn only_offsets_of_one_stream_order_two_copies() {
 }
 
 #[test]
+fn only_the_histories_of_one_node_order_the_files_of_a_server() {
+    use slotproof_model::shard::is_earlier_history;
+    let (early, late, of_another) = ("510700000000001aaaaa", "510700000000002aaaaa", "510700000000002bbbbb");
+    assert!(is_earlier_history(early, late));
+    for (first, second) in [(late, early), (late, late), (early, of_another), (&"0".repeat(40), late)] {
+        assert!(!is_earlier_history(first, second), "{first} {second}");
+    }
+}
+
+#[test]
 fn only_the_same_processes_make_fewer_keys_harmless() {
     let shard = restarted_shard;
     let now = shard(19, "first");

@@ -67,7 +67,7 @@ pub use history::{History, Mismatch, Seed};
 pub use inquiry::{Answer, Contact, Decision, Inquiry, InquiryEvent, Limit, Own};
 pub use lineage::{Event, Lineage, Outcome, Stream};
 pub use name::{Bus, NameCheck, NameReply, check_name};
-pub use origin::{HeldData, Origin, ReplicaData, Start, info_field, progress};
+pub use origin::{HeldData, Origin, ReplicaData, Start, info_field, is_earlier_history, progress};
 pub use own_writes::OwnWrites;
 pub use service::{Request, Service, Wait, ends_wait};
 pub use sync::{FullSync, NoSync};

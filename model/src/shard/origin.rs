@@ -96,6 +96,13 @@ pub fn progress(id: &str, offset: u64) -> Option<Progress> {
     Signature::of(id).map(|signature| Progress { history: signature.time, offset })
 }
 
+/// Whether one node has begun the histories with these ids, and `first` before `second`. Then a file of one
+/// server that names `first` was written before one that names `second`.
+pub fn is_earlier_history(first: &str, second: &str) -> bool {
+    let both = Signature::of(first).zip(Signature::of(second));
+    both.is_some_and(|(first, second)| first.name == second.name && first.time < second.time)
+}
+
 /// How far the data of a replica goes.
 #[derive(Clone, Copy, Debug)]
 pub struct ReplicaData<'a> {

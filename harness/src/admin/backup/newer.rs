@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use slotproof_model::recipe::rebuild::order_of_copies;
+use slotproof_model::shard::is_earlier_history;
 use slotproof_node::data::{Value, ValueRef};
 use slotproof_node::rdb::Item;
 
@@ -67,6 +68,7 @@ pub(super) fn newer(dump: &Path, parts: &[PathBuf], has_base: bool) -> Newer {
             || parts.first().and_then(|base| created_unix(base)) > Some(saved)
             || place_of_dump(dump).zip(place_of_log(parts)).is_some_and(|(dump, log)| {
                 order_of_copies((&dump.0, dump.1), (&log.0, log.1)).is_some_and(Ordering::is_le)
+                    || is_earlier_history(&dump.0, &log.0)
             });
         if is_known || is_earlier_state(dump, parts, has_base) == Some(true) {
             Newer::Log
