@@ -139,3 +139,35 @@ fn a_replaced_master_keeps_nothing_if_its_successor_has_all() -> io::Result<()> 
     assert_eq!(kept_files(&cluster, 0)?, [""; 0]);
     Ok(())
 }
+
+/// The former master hears of its slots in two steps, and drops keys at the first one.
+#[test]
+#[ignore = "slow"]
+fn a_replaced_master_keeps_its_writes_if_a_slot_has_moved_on() -> io::Result<()> {
+    let (mut cluster, successor) = ordinary()?;
+    cluster.nodes[successor].terminate()?;
+    write(&cluster, "lost")?;
+    cluster.nodes[0].kill();
+    cluster.nodes[successor].restart()?;
+    take_over(&cluster, successor)?;
+    let (source, target) = (&cluster.nodes[successor], &cluster.nodes[1]);
+    // The last slot of the first master has no keys.
+    cluster.wait("the target knows the successor", |_| {
+        Ok(target.ask("CLUSTER SLOTS")?.eq(&source.ask("CLUSTER SLOTS")?))
+    })?;
+    target.ask(&format!("CLUSTER SETSLOT 5460 IMPORTING {}", source.id()?))?;
+    for node in [target, source] {
+        node.ask(&format!("CLUSTER SETSLOT 5460 NODE {}", target.id()?))?;
+    }
+    // So the former master first hears its successor.
+    cluster.nodes[1].pause()?;
+    cluster.nodes[0].restart()?;
+    cluster.wait("it has saved", |c| Ok(c.nodes[0].log()?.contains("I have saved my data")))?;
+    cluster.nodes[1].resume()?;
+    wait_for_replica(&cluster, 0)?;
+    assert_eq!(kept_files(&cluster, 0)?, ["dump.rdb.before-sync"], "{}", cluster.nodes[0].log()?);
+    let kept = fs::read(cluster.nodes[0].dir.join("dump.rdb.before-sync"))?;
+    let values = kept.windows(5).filter(|bytes| bytes == b"\x04lost").count();
+    assert!(values >= usize::from(2 * MOVED), "{values}: {}", cluster.nodes[0].log()?);
+    Ok(())
+}

@@ -6,6 +6,7 @@
 use super::keeping::Fate;
 use super::lineage::{Event, Lineage, Stream};
 use super::origin::{Origin, Start, progress};
+use crate::NodeState;
 use crate::protocol::step::mutation;
 use crate::types::files::Progress;
 
@@ -66,6 +67,16 @@ impl OwnWrites {
         };
         let is_safe = !has_keys || start.is_some_and(|start| has_write(&start.origin, last, lineage));
         (!is_safe && !mutation!(lineage, OverwritesOwnWrites)).then_some(Fate::KeepLatest)
+    }
+}
+
+impl NodeState {
+    /// Whether this master saves its data before it drops the keys of the slots that it has lost in the last
+    /// step. It does so if its replica has replaced it, or may have. `was_moving` says that it had a job or a
+    /// hand-over before that step, which ends with such a loss.
+    pub fn saves_before_drop(&self, was_moving: bool, has_linked_replica: bool) -> bool {
+        let has_replica = self.peers.iter().any(|peer| peer.master == Some(self.me));
+        self.is_master() && (self.replaced_by.is_some() || has_replica && !has_linked_replica && !was_moving)
     }
 }
 

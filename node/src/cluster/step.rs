@@ -37,19 +37,30 @@ impl Cluster {
         link: Option<u64>,
     ) -> Option<Reply> {
         let name = self.core.me();
+        let was_moving = !self.core.handovers().is_empty() || !self.core.jobs().is_empty();
         let out = self.save_and_trace(server, input);
         self.pass_duty_on(server);
         server.control.saves.journals.covered = Some(self.core.covered_imports());
         if self.core.me() != name {
             server.lineage_step(shard::Event::Named(self.core.me()));
         }
+        let saves = out.0.iter().any(|effect| matches!(effect, Effect::DropKeys(_)))
+            && !server.control.commit.gate.has_view()
+            && self.core.saves_before_drop(was_moving, !server.control.replication.replicas.is_empty());
         let mut reply = None;
-        for effect in out.0 {
-            if let Effect::Reply(r) = effect {
-                reply = Some(r);
-            } else {
-                self.execute(server, effect, link);
+        let execute = |server: &mut Server<'_>| {
+            for effect in out.0 {
+                if let Effect::Reply(r) = effect {
+                    reply = Some(r);
+                } else {
+                    self.execute(server, effect, link);
+                }
             }
+        };
+        if saves {
+            server.saving_before(execute)
+        } else {
+            execute(server)
         }
         self.run_job_effects(server);
         reply

@@ -72,7 +72,7 @@ impl Server<'_> {
     }
 
     /// Notes the place of the writes that clients have made since the last call. The stream must have them.
-    pub(super) fn note_own_writes(&mut self) {
+    pub(crate) fn note_own_writes(&mut self) {
         let (stream, changes, lineage) =
             (self.stream(), self.data.changes(), &mut self.control.replication.lineage);
         if std::mem::replace(&mut lineage.changes, changes) != changes {

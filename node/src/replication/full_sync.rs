@@ -41,6 +41,9 @@ const MOST_UNWRITTEN: usize = 16 << 20;
 /// A dump up to this size is loaded within milliseconds, in bytes.
 const SMALL_DUMP: u64 = 2 << 20;
 
+/// A wait for the server looks this often.
+const LOOK: Duration = Duration::from_millis(20);
+
 /// The length of the mark after a dump, in bytes.
 const MARK: usize = 40;
 
@@ -290,7 +293,6 @@ fn is_being_elected(control: &Control) -> bool {
 }
 
 async fn outlast(shared: &Shared, lasts: fn(&Control) -> bool) {
-    const LOOK: Duration = Duration::from_millis(20);
     while lasts(&shared.borrow().control) {
         sleep(LOOK).await;
     }
@@ -298,6 +300,10 @@ async fn outlast(shared: &Shared, lasts: fn(&Control) -> bool) {
 
 /// Saves the old data in a file of its own, if it may have writes that the dump lacks.
 async fn keep_lost_writes(shared: &Shared, source: &mut Source<'_>, dump: &RdbLoad) -> Result<(), String> {
+    while shared.borrow().control.saves.running.as_ref().is_some_and(|save| save.is_aside) {
+        source.send_keepalive();
+        sleep(LOOK).await;
+    }
     let Some(earlier) = with_server(shared, |server| server.before_dump(dump.start.as_ref())) else {
         return Ok(());
     };
@@ -472,7 +478,7 @@ impl Server<'_> {
                 saves: earlier.is_some(),
             });
         }
-        earlier
+        earlier.filter(|_| !(own.was_master() && self.control.has_saved_own_writes()))
     }
 
     /// Makes sure that no view names the data that a dump is about to replace.

@@ -13,6 +13,8 @@ pub(crate) struct Driven {
     /// The seed of the first state.
     pub(crate) first: Seed,
     pub(crate) own_writes: OwnWrites,
+    /// How far these went when the node last saved its data because it had lost slots.
+    pub(crate) saved_writes: Option<OwnWrites>,
     /// The number of changes of the data that `own_writes` knows of.
     pub(crate) changes: u64,
 }
@@ -34,7 +36,13 @@ impl Driven {
 impl Default for Driven {
     fn default() -> Self {
         let first = seed();
-        Self { state: Lineage::new(first), first, own_writes: OwnWrites::default(), changes: 0 }
+        Self {
+            state: Lineage::new(first),
+            first,
+            own_writes: OwnWrites::default(),
+            saved_writes: None,
+            changes: 0,
+        }
     }
 }
 

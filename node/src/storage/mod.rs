@@ -6,6 +6,7 @@
 
 mod appending;
 mod barrier;
+mod before_drop;
 mod dump;
 mod journal;
 mod keeping;
