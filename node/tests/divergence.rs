@@ -185,7 +185,7 @@ fn a_replica_of_redis_7_repeats_each_write() {
 #[ignore = "needs Redis 8.8 in SLOTPROOF_REDIS8"]
 fn a_replica_of_redis_8_repeats_each_write() {
     let folder = Folder::empty();
-    replicate_to(&start_peer(REDIS, &folder, ""), "");
+    replicate_to(&start_peer(REDIS, &folder, ""), "xcfgset");
 }
 
 #[test]

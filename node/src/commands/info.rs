@@ -301,6 +301,7 @@ fn stats_section(call: &Call<'_>, out: &mut String) {
     let (channels, patterns, shard) = call.control.pubsub.totals();
     lines!(out,
         "total_connections_received": stats.connections,
+        "has_idempotent_producers": u8::from(call.data.dbs.iter().any(|db| db.has_producers())),
         "total_commands_processed": stats.commands,
         "instantaneous_ops_per_sec": commands as u64,
         "total_net_input_bytes": stats.input_bytes,

@@ -44,7 +44,7 @@ impl Server<'_> {
             if position.is_some_and(|position| control.misses_block(client, position)) {
                 let name = control.clients[client].replica_name();
                 control.log.warning(&format!(
-                    "Replica {name} cannot read the blocks of an import, so it needs a new dump"
+                    "Replica {name} cannot read a part of the stream that only Slotproof has, so it needs a new dump"
                 ));
                 control.clients[client].kill();
             }

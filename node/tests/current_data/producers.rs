@@ -1,6 +1,6 @@
 //! The idempotent producers of streams: a repeated XADD adds no second entry, wherever the stream has been.
 
-use super::{REDIS, dump, start_peer};
+use super::{REDIS, VALKEY, dump, start_peer};
 use crate::aof::rewritten;
 use crate::replication::{follow, start};
 use crate::support::folder::Folder;
@@ -116,7 +116,8 @@ fn producers_go_from_redis_to_a_node_and_back() {
     play(&servers[0], ERRORS);
     for (from, to) in [(0, 1), (1, 0)] {
         let (mut master, mut other) = (servers[from].client(), servers[to].client());
-        for way in ["stream", "dump", "payload"] {
+        // A node adds no message while Redis is its replica.
+        for way in ["stream", "dump", "payload"].into_iter().skip(from) {
             for client in [&mut master, &mut other] {
                 assert_eq!(client.run("FLUSHALL"), "+OK");
             }
@@ -138,4 +139,19 @@ fn producers_go_from_redis_to_a_node_and_back() {
             assert_eq!(send(&mut other), ids, "by a {way}, from server {from}");
         }
     }
+}
+
+/// Valkey would discard the entry with its message, and confirm it.
+#[test]
+#[ignore = "needs Valkey 9.1 in SLOTPROOF_VALKEY"]
+fn a_master_takes_no_message_that_its_replica_would_discard() {
+    let folder = Folder::empty();
+    let (master, valkey) = (start(&[]), start_peer(VALKEY, &folder, ""));
+    let mut client = master.client();
+    client.run("XADD x 1-1 f v");
+    follow(&mut valkey.client(), &master);
+    for request in [MESSAGES[0], "XCFGSET x IDMP-MAXSIZE 7"] {
+        assert!(client.run(request).ends_with("need all replicas of this master to run Slotproof"));
+    }
+    assert_eq!(client.run("XLEN x"), ":1");
 }

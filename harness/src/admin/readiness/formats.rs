@@ -35,6 +35,9 @@ impl Check<'_> {
             is_mixed |= !is_alike;
             let mut problem = if is_alike { None } else { self.version_problem(transfer, reader)? };
             if problem.is_none() {
+                problem = self.producer_problem(source, reader)?;
+            }
+            if problem.is_none() {
                 problem = self.module_problem(source, reader, &typed)?;
             }
             if problem.is_none() && !is_alike && reader.is_slotproof() {
@@ -210,6 +213,18 @@ impl Check<'_> {
             self.answer.doubt(Kind::Data, reader.id, format!("{question}, because that node refuses DUMP"));
         }
         Ok(None)
+    }
+
+    /// Says why the reader would refuse or drop the idempotent producers of a Slotproof node's streams.
+    pub(super) fn producer_problem(&mut self, source: &Node, reader: &Node) -> Result<Option<String>> {
+        const FIELD: &str = "has_idempotent_producers";
+        if !source.reading.says(FIELD, "1") || reader.reading.field(FIELD).is_some() {
+            return Ok(None);
+        }
+        let reply = self.survey.peer(&reader.id)?.call(&["COMMAND", "INFO", "xidmprecord"])?;
+        let has_them = matches!(&reply, Value::Array(commands) if matches!(commands[..], [Value::Array(_)]));
+        let why = "streams there have idempotent producers (XADD with IDMP), and it has none";
+        Ok((!has_them || reader.is_slotproof()).then(|| why.into()))
     }
 
     /// Notes that the source has hashes with expiring fields, unless the reader has such fields too.

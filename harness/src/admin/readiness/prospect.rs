@@ -75,6 +75,10 @@ impl Check<'_> {
                 format!("{why}, so the replica would get no data"),
             );
         }
+        if let Some(why) = self.producer_problem(master, replica)? {
+            let text = format!("{} cannot keep the data of {}: {why}", replica.address, master.address);
+            self.answer.refuse(Kind::Data, replica.id, text);
+        }
         self.only_warn(|it| it.serves_clients(master, replica, Weight::Warning))
     }
 

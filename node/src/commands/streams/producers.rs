@@ -1,7 +1,8 @@
 //! Idempotent producers: the options IDMP and IDMPAUTO of XADD, XCFGSET and XIDMPRECORD.
 //!
 //! Replicas and files get the entry and its message as two requests. So they add the entry even if
-//! their own clock says that the message is still recent.
+//! their own clock says that the message is still recent. A server that lacks the second request would
+//! discard both, and a master can't tell the version of a replica. So only Slotproof nodes get them.
 
 use std::borrow::Cow;
 use std::ops::RangeInclusive;
@@ -17,6 +18,8 @@ use crate::engine::Call;
 use crate::resp::Args;
 
 const NO_KEY: &str = "no such key";
+const OTHER_REPLICA: &str =
+    "idempotent producers (IDMP, IDMPAUTO) need all replicas of this master to run Slotproof";
 
 /// The option IDMP or IDMPAUTO, as the positions of its words.
 #[derive(Clone, Copy)]
@@ -77,13 +80,15 @@ pub(super) struct Message<'a> {
 
 impl Message<'_> {
     /// Returns the id of the entry if the message is a duplicate. That counts as a write, so that WAIT
-    /// and the acknowledgement also cover the first entry.
+    /// and the acknowledgement also cover the first entry. Fails if a new message cannot be replicated.
     pub(super) fn duplicate(&self, call: &mut Call<'_>) -> Result<Option<StreamId>, Refusal> {
         let now = call.data.now_ms;
         let producers = call.data.find_to_change::<Stream>(self.key)?.and_then(Stream::producers);
-        let found = producers.and_then(|it| Some((it.find(self.producer, &self.name, now)?, it.window())));
-        let Some((id, window)) = found else { return Ok(None) };
-        propagate_window(call, self.key, window);
+        let Some(id) = producers.and_then(|it| it.find(self.producer, &self.name, now)) else {
+            return all_replicas_follow(call).map(|()| None);
+        };
+        // This request changes nothing, and each server has it.
+        call.propagate_instead([b"XTRIM", self.key, b"MINID", b"0"]);
         call.data.db().count_change();
         Ok(Some(id))
     }
@@ -96,6 +101,7 @@ impl Message<'_> {
         producers.record(self.producer, &self.name, id);
         let window = producers.window();
         call.data.db().note_producers(self.key);
+        keep_from_other_servers(call);
         // A replica may have another usual window, or may still have the stream's last one.
         if is_first {
             propagate_window(call, self.key, window);
@@ -108,6 +114,19 @@ impl Message<'_> {
             id.to_text().as_bytes(),
         ]);
         Ok(())
+    }
+}
+
+fn all_replicas_follow(call: &Call<'_>) -> Outcome {
+    (call.session().repeats || call.control.replicas_take_blocks())
+        .then_some(())
+        .ok_or_else(|| OTHER_REPLICA.into())
+}
+
+/// Makes a replica of another server take a dump if it comes later. It refuses that if it has no producers.
+fn keep_from_other_servers(call: &mut Call<'_>) {
+    if !call.session().repeats {
+        call.control.replication.expect_block();
     }
 }
 
@@ -134,6 +153,7 @@ pub(super) fn xcfgset(call: &mut Call<'_>) -> Outcome {
     const OPTIONS: [(&str, RangeInclusive<u64>, &str); 2] =
         [("IDMP-DURATION", Window::SECONDS, "seconds"), ("IDMP-MAXSIZE", Window::MESSAGES, "entries")];
     let (args, usual) = (call.args, call.control.config.idempotence_window());
+    let follow = all_replicas_follow(call);
     let stream = call.data.change_silently::<Stream>(&args[1])?.ok_or(NO_KEY)?;
     let mut given = [None; 2];
     for at in (2..args.len()).step_by(2) {
@@ -155,7 +175,9 @@ pub(super) fn xcfgset(call: &mut Call<'_>) -> Outcome {
     let Window { seconds, messages } = before.unwrap_or(usual);
     let window = Window { seconds: given[0].unwrap_or(seconds), messages: given[1].unwrap_or(messages) };
     if before != Some(window) {
+        follow?;
         stream.producers = Some(Producers::new(window).into());
+        keep_from_other_servers(call);
         call.data.db().note_producers(&args[1]);
         call.data.db().count_change();
         propagate_window(call, &args[1], window);
