@@ -5,6 +5,7 @@ mod agreement;
 mod briefing;
 mod checks;
 mod conditions;
+mod findings;
 mod risks;
 mod short;
 mod theorem;
