@@ -4,7 +4,7 @@ use slotproof_model::SLOTS;
 
 use crate::admin::client::Access;
 use crate::admin::findings::replicas::{last_copies, stale_marks, with_lasting_marks};
-use crate::admin::findings::{Finding, Findings, Kind, RESCUE, wait_for_agreement};
+use crate::admin::findings::{Finding, Findings, Kind, RESCUE, links, wait_for_agreement};
 use crate::admin::manager::candidate::Start;
 use crate::admin::manager::jobs::{Job, Jobs, shown};
 use crate::admin::manager::masterless::is_empty_target;
@@ -12,7 +12,6 @@ use crate::admin::manager::shell::quote;
 use crate::admin::manager::{
     Absent, Console, Event, EventKind, Survey, counted, left_unfinished, obstacle, ranges_text, set_of,
 };
-use crate::admin::observe::{Link, Reading};
 use crate::admin::{Result, failed};
 
 /// `check`: prints the state of the cluster and everything that is wrong with it.
@@ -84,17 +83,20 @@ pub(crate) fn report_hidden(console: &mut dyn Console, survey: &mut Survey) -> R
 fn report_links(console: &mut dyn Console, survey: &mut Survey) -> Option<&'static str> {
     survey.read_info();
     let mut remedy = None;
-    for (replica, master) in Vec::from_iter(survey.members.iter().filter_map(|it| Some((it.id, it.master?))))
-    {
-        let name = survey.called(&replica);
-        match (survey.reading(&replica).and_then(Reading::link), survey.refused_login(replica, master)) {
+    let mut found = Findings::default();
+    links::examine(survey, &mut found);
+    for it in &found.all {
+        let name = survey.called(&it.ids[0]);
+        match (it.kind, &it.detail) {
             // A replica whose SYNC is refused shows a transfer during each attempt.
-            (Some(Link::Down | Link::Copying), Some(why)) => {
+            (Kind::ReplicaWithoutLink | Kind::Copying, Some(why)) => {
                 console.problem(format_args!("The replica {name} cannot copy its master: {why}."));
                 remedy = Some("Give each replica a masterauth and a masteruser that its master accepts");
             }
-            (_, Some(why)) => console.warn(format_args!("The replica {name} cannot connect again: {why}.")),
-            (Some(Link::Down), None) => {
+            (Kind::RefusedLogin, Some(why)) => {
+                console.warn(format_args!("The replica {name} cannot connect again: {why}."))
+            }
+            (Kind::ReplicaWithoutLink, None) => {
                 console.say(format_args!("The replica {name} has no link to its master at the moment."))
             }
             _ => {}

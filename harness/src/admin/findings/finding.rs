@@ -1,5 +1,6 @@
 //! One fact about a cluster, and a collection of them.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
@@ -23,7 +24,7 @@ pub(crate) enum Weight {
     LeftOut,
 }
 
-/// One thing that is wrong with a cluster, or is not known about it.
+/// One fact about a cluster. Those of an audit say what is wrong with it, or is not known about it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Finding {
     #[serde(skip)]
@@ -32,6 +33,9 @@ pub struct Finding {
     pub(crate) weight: Weight,
     /// The description of the case, as a sentence without its full stop.
     pub text: String,
+    /// The part of the text that a command needs for a sentence of its own: a reason, or a directive.
+    #[serde(skip)]
+    pub(crate) detail: Option<String>,
     /// The names of the nodes that are involved. A report derives `nodes` from them if that is empty.
     #[serde(skip)]
     pub(crate) ids: Vec<NodeId>,
@@ -60,6 +64,7 @@ impl Finding {
             kind,
             weight: Weight::Obstacle,
             text,
+            detail: None,
             ids: ids.into(),
             nodes: Vec::new(),
             slot: None,
@@ -108,6 +113,16 @@ impl Findings {
     /// Adds a finding. The caller can set its further fields.
     pub(crate) fn add(&mut self, kind: Kind, ids: &[NodeId], text: String) -> &mut Finding {
         self.all.push_mut(Finding::new(kind, ids, text))
+    }
+
+    /// Adds a finding that stops no change by itself, and that an audit leaves out.
+    pub(super) fn note(&mut self, kind: Kind, ids: &[NodeId], text: String) -> &mut Finding {
+        self.all.push_mut(Finding { weight: Weight::Warning, ..Finding::new(kind, ids, text) })
+    }
+
+    /// Returns the first node of each finding of a kind, which is the one that it is about.
+    pub(crate) fn subjects(&self, kind: Kind) -> BTreeSet<NodeId> {
+        self.of(kind).filter_map(|it| it.ids.first().copied()).collect()
     }
 
     pub(crate) fn of(&self, kind: Kind) -> impl Iterator<Item = &Finding> + Clone {

@@ -96,6 +96,50 @@ pub enum Kind {
     SlowDeletion,
     /// The checks have not tried an event.
     NotTried,
+
+    // An audit leaves the remaining kinds out.
+    /// A master does not answer, and may have keys that no other master has.
+    MissedMaster,
+    /// A node does not answer, and no other node suspects it.
+    Unsuspected,
+    /// A replica does not answer, and is not marked as failed. The second node is its master.
+    ReplicaMayRun,
+    /// A replica has not lost its link, but its master would refuse its next login.
+    RefusedLogin,
+    /// No replica of a master answers or may run. The master need not own slots.
+    Unprotected,
+    /// The other masters are no majority if one fails.
+    TooFewMasters,
+    /// A node belongs to a linearizable shard.
+    HasView,
+    /// A node is the only member of its view, so its failure stops its shard although it has a replica.
+    SoleMember,
+    /// A master gets from its replica at a start what its files lack.
+    Refilled,
+    /// A node has no append-only file.
+    SnapshotsOnly,
+    /// Redis and Valkey reply before they write to the append-only file while an fsync is slow.
+    WrittenLate,
+    /// The append-only file awaits a rewrite, which may be the first one.
+    AwaitsRewrite,
+    /// A node keeps all writes unless its machine loses power.
+    SyncedLate,
+    /// A node does not show the settings of its files.
+    FilesUnshown,
+    /// A Slotproof node does not show `cluster-rules`.
+    RulesUnshown,
+    /// A node does not show a directive that the protocol reads.
+    DirectiveUnshown,
+    /// A node does not show its current epoch.
+    EpochUnshown,
+    /// A node does not list its jobs of atomic migration.
+    JobsUnlisted,
+    /// A node is not known to follow the hardened rules.
+    NotHardened,
+    /// A Slotproof node follows the rules of another server.
+    ImitatesBugs,
+    /// A node has asked for votes, and can win a second election with them.
+    OldVotes,
 }
 
 impl Kind {

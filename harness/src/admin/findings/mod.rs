@@ -6,15 +6,19 @@
 
 mod about;
 pub(crate) mod addresses;
+mod files;
 mod finding;
 pub(crate) mod jobs;
 pub(crate) mod keys;
 mod kind;
 pub(crate) mod linearizable;
+pub(crate) mod links;
 pub(crate) mod meanings;
 pub(crate) mod nodes;
+mod protection;
 mod remedy;
 pub(crate) mod replicas;
+mod rules;
 pub(crate) mod shards;
 mod slots;
 pub(crate) mod spread;
@@ -31,6 +35,19 @@ pub use remedy::{Action, Remedy};
 use crate::admin::client::Access;
 use crate::admin::manager::{AGREEMENT, Survey, within};
 use crate::admin::{Result, failed};
+
+impl Findings {
+    /// Derives what decides the effect of a fault: silent nodes, files, rules and replicas. It needs the
+    /// [setup](crate::admin::manager::Member::read_setup) of each member.
+    pub(crate) fn of_setup(survey: &Survey) -> Self {
+        let mut found = Self::default();
+        found.all.extend(survey.members.iter().filter_map(|it| replicas::lacks_write(survey, it)));
+        for examine in [nodes::examine, files::examine, rules::examine, protection::examine] {
+            examine(survey, &mut found);
+        }
+        found
+    }
+}
 
 /// Repeats the survey until all nodes agree or the time is over. Returns the last survey, in which the keys
 /// of open slots are counted, with [its findings about slots](Findings::of_slots).

@@ -1,4 +1,4 @@
-//! What a survey reads of a node beside its view: INFO, jobs, and numbers of keys. A command reads what it
+//! What a survey reads of a node beside its view: INFO, settings, jobs, and numbers of keys. A command reads what it
 //! needs, and each finding is derived from what was read last.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,10 +10,12 @@ use slotproof_model::{NodeId, SLOTS, Slot};
 use super::candidate::Candidate;
 use super::jobs::Record;
 use super::parallel::side_by_side;
+use super::server::Server;
+use super::settings::Settings;
 use super::{Member, Survey};
 use crate::admin::client::info::{Info, Told, refusal};
 use crate::admin::client::short;
-use crate::admin::observe::Reading;
+use crate::admin::observe::{Policy, Reading};
 use crate::admin::resp::Value;
 use crate::admin::{Error, Result, failed};
 
@@ -29,6 +31,12 @@ pub(crate) type Endpoint = (NodeId, String, u16);
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Facts {
     pub(crate) reading: Option<Arc<Reading>>,
+    /// The program that it runs. For saved views, the operator names it.
+    pub(crate) server: Option<Server>,
+    /// The directives that the protocol reads.
+    pub(crate) settings: Settings,
+    /// When its append-only file gets a write, if it has one.
+    pub(crate) policy: Option<Policy>,
     /// Its jobs of atomic migration, or why it does not list them.
     pub(crate) jobs: Option<Told<Vec<Record>>>,
     /// The number of all its keys.
@@ -155,6 +163,28 @@ impl Member {
     pub(crate) fn read_state(&mut self) -> Result<Arc<Reading>> {
         self.facts.reading = None;
         Ok(Arc::clone(self.facts.reading.insert(Arc::new(Reading::take(&mut self.peer)?))))
+    }
+
+    /// Reads its state, its program, its settings and its jobs, and returns the first two.
+    ///
+    /// # Errors
+    /// When the connection fails, or the node refuses INFO or CLUSTER INFO.
+    pub(crate) fn read_setup(&mut self) -> Result<(Arc<Reading>, Server)> {
+        let reading = self.read_state()?;
+        let peer = &mut self.peer;
+        if let Some(why) = reading.info.as_ref().err().or(reading.cluster.as_ref().err()) {
+            return Err(failed(format!("{}: {why}", peer.address())));
+        }
+        let mut server = Server::new(|name| reading.field(name), reading.cluster_rules(peer)?.as_deref());
+        if server.hands_over() && !peer.hands_over()? {
+            server = server.without_jobs();
+        }
+        self.facts.server = Some(server.clone());
+        self.facts.settings = Settings::read(peer)?;
+        self.read_jobs(&reading)?;
+        let has_file = reading.has_aof() == Some(true) || reading.says("handover_files", "aof");
+        self.facts.policy = has_file.then(|| Policy::read(&mut self.peer)).transpose()?;
+        Ok((reading, server))
     }
 
     /// Asks for its jobs. `reading` is its present one.

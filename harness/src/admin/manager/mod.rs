@@ -28,6 +28,8 @@ pub(crate) mod removal;
 mod reunion;
 pub(crate) mod roster;
 mod saved;
+pub(crate) mod server;
+pub(crate) mod settings;
 pub(crate) mod shell;
 pub(crate) mod sightings;
 mod strangers;

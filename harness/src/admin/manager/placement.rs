@@ -110,14 +110,20 @@ impl<'a> Placement<'a> {
         Self { seats, places, silent }
     }
 
+    /// Returns for each seat whether another one follows it.
+    pub(crate) fn has_replicas(&self) -> Vec<bool> {
+        let mut all = vec![false; self.places.len()];
+        self.places.iter().filter_map(|it| it.master).for_each(|master| all[master] = true);
+        all
+    }
+
     pub(crate) fn risks(&self) -> Vec<Risk> {
         let count = self.places.len();
-        let (mut has_replica, mut is_spread, mut voters) =
-            (vec![false; count], vec![false; count], vec![0; count]);
+        let (has_replica, mut is_spread, mut voters) =
+            (self.has_replicas(), vec![false; count], vec![0; count]);
         for place in &self.places {
             voters[place.host] += usize::from(place.is_owner);
             if let Some(master) = place.master {
-                has_replica[master] = true;
                 is_spread[master] |= place.host != self.places[master].host;
             }
         }

@@ -421,6 +421,11 @@ impl Survey {
         self.absent.iter().filter(move |a| a.is_master && (a.has_slots || targets.contains(&a.id)))
     }
 
+    /// Returns the first member that knows a node, and what it knows.
+    pub(crate) fn witness(&self, id: &NodeId) -> Option<(&Member, &Seen)> {
+        self.members.iter().find_map(|it| Some((it, it.seen(id)?)))
+    }
+
     /// Whether a node that answers suspects this node, or has lost its address.
     pub(crate) fn is_suspected(&self, id: &NodeId) -> bool {
         let doubts = Flags::PFAIL.with(Flags::FAIL).with(Flags::NOADDR);

@@ -21,10 +21,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use slotproof_model::check::scenario::{Belief, NodeSpec};
 use slotproof_model::{Flags, NodeId, Rules, SLOTS, Slot, SlotSet};
 
-use super::settings::Settings;
 use super::snapshot::{Node, Snapshot};
 use super::words::Words;
 use crate::admin::manager::Seen;
+use crate::admin::manager::settings::Settings;
 
 /// The greatest number of classes of slots in one small cluster.
 const MAX_CLASSES: usize = 16;

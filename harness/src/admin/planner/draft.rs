@@ -7,7 +7,7 @@ use slotproof_model::check::scenario::{
 };
 
 use super::cast::{Cast, Opened};
-use super::server::RulesUsed;
+use super::rules_used::RulesUsed;
 use super::settings::{self, Events, Guess};
 
 /// A key of the scenario.

@@ -3,54 +3,36 @@
 //!
 //! **A verdict has a condition only for what the nodes do not show.** What they show is a risk.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use slotproof_model::NodeId;
 
 use super::faults::Faults;
 use super::snapshot::{Node, Snapshot};
 use super::tried::{Harm, Tried, Violation};
-use crate::admin::client::Access;
-use crate::admin::manager::{counted, quote};
-use crate::admin::observe::Reading;
+use crate::admin::findings::{Findings, Kind};
+use crate::admin::manager::{Survey, counted, quote};
 
-/// With fewer masters, no majority is left to elect the replica of one that has failed.
-const ENOUGH_MASTERS: usize = 3;
+/// The findings that say what a restart of a node keeps, from the worst case. A node has at most one.
+const FILES: [Kind; 6] = [
+    Kind::SnapshotsOnly,
+    Kind::WrittenLate,
+    Kind::AwaitsRewrite,
+    Kind::FilesUnshown,
+    Kind::ReplicaMayRun,
+    Kind::SyncedLate,
+];
 
-/// What a restart of a node keeps, from the worst case.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Files {
-    /// It has no append-only file.
-    Snapshots,
-    /// Redis and Valkey reply before they write to the file while an fsync is slow.
-    WrittenLate,
-    /// The append-only file awaits a rewrite, which may be the first one.
-    Unfinished,
-    /// It does not show its settings.
-    Unshown,
-    /// It is a replica that does not answer, but may run.
-    Silent,
-    /// It keeps all writes unless its machine loses power.
-    SyncedLate,
-    Durable,
-}
-
+/// A node that may run.
 #[derive(Clone, Debug)]
 struct Exposed {
     id: NodeId,
     address: String,
     master: Option<NodeId>,
     has_slots: bool,
-    /// `None` for saved views, and for a node that is down.
-    files: Option<Files>,
     is_slotproof: bool,
-    is_hardened: bool,
-    can_be_hardened: bool,
-    /// Whether it is a master that gets from its replica at a start what its files lack.
-    is_refilled: bool,
-    has_replica: bool,
-    is_linearizable: bool,
-    is_sole_member: bool,
+    /// The kinds of the findings about it.
+    kinds: BTreeSet<Kind>,
 }
 
 /// A risk that an operator can remove, and how.
@@ -77,43 +59,26 @@ pub(super) struct Exposure {
     nodes: Vec<Exposed>,
     /// The masters of these shards. Without any, the change concerns all.
     shards: BTreeSet<NodeId>,
+    has_too_few_masters: bool,
     /// The options with which a command logs in, each with a space behind it.
     login: String,
 }
 
-impl Files {
-    fn of(node: &Node) -> Option<Self> {
-        let (reading, policy) = (node.reading.as_ref()?, node.policy);
-        let is_late = !node.server.is_slotproof() && policy.may_be_everysec();
-        Some(match reading.has_aof() {
-            None => Self::Unshown,
-            Some(false) => Self::Snapshots,
-            Some(true) if is_late && policy.fsync.is_some() => Self::WrittenLate,
-            Some(true) if reading.awaits_rewrite() => Self::Unfinished,
-            Some(true) if is_late => Self::Unshown,
-            Some(true) if policy.always_syncs => Self::Durable,
-            Some(true) => Self::SyncedLate,
-        })
+/// Whether these faults are known to lose acknowledged writes at a node with this finding.
+fn loses(files: Kind, faults: Faults) -> bool {
+    match files {
+        Kind::SnapshotsOnly | Kind::WrittenLate => faults.crashes > 0 || faults.power_failures > 0,
+        Kind::SyncedLate => faults.power_failures > 0,
+        _ => false,
     }
+}
 
-    /// Whether these faults are known to lose writes that the node has acknowledged.
-    fn loses(self, faults: Faults) -> bool {
-        match self {
-            Self::Snapshots | Self::WrittenLate => faults.crashes > 0 || faults.power_failures > 0,
-            Self::SyncedLate => faults.power_failures > 0,
-            _ => false,
-        }
-    }
-
-    /// Returns the event that loses writes, what it loses, and the setting that causes this.
-    fn loss(self) -> [&'static str; 3] {
-        match self {
-            Self::Snapshots => ["restart", "all since the last snapshot", "`appendonly` is off"],
-            Self::WrittenLate => {
-                ["restart", "two seconds of writes on a slow disk", "`appendfsync` is everysec"]
-            }
-            _ => ["power failure", "the last writes", "not every write is synced"],
-        }
+/// Returns the event that loses writes, what it loses, and the setting that causes this.
+fn loss_in_words(files: Kind) -> [&'static str; 3] {
+    match files {
+        Kind::SnapshotsOnly => ["restart", "all since the last snapshot", "`appendonly` is off"],
+        Kind::WrittenLate => ["restart", "two seconds of writes on a slow disk", "`appendfsync` is everysec"],
+        _ => ["power failure", "the last writes", "not every write is synced"],
     }
 }
 
@@ -127,31 +92,36 @@ fn several<'a>(mut nodes: impl Iterator<Item = &'a Exposed>) -> Option<String> {
 }
 
 impl Exposure {
-    pub(super) fn of(cluster: &Snapshot, access: &Access) -> Self {
-        let silent = BTreeSet::from_iter(cluster.silent_replicas().map(|(n, _)| cluster.nodes[n].id));
-        let may_run = |node: &&Node| !node.is_down || silent.contains(&node.id);
-        let followed = BTreeSet::from_iter(cluster.nodes.iter().filter(may_run).filter_map(|n| n.master));
+    /// Sorts [these findings](Findings::of_setup) by the nodes of the cluster.
+    pub(super) fn of(cluster: &Snapshot, survey: &Survey, found: &Findings) -> Self {
+        let mut kinds = BTreeMap::<NodeId, BTreeSet<Kind>>::new();
+        for (id, kind) in found.all.iter().filter_map(|it| Some((*it.ids.first()?, it.kind))) {
+            kinds.entry(id).or_default().insert(kind);
+        }
+        let has = |id: &NodeId, kind| kinds.get(id).is_some_and(|all| all.contains(&kind));
         let exposed = |node: &Node| {
-            let (is_hardened, has_replica) = (node.server.rules == "hardened", followed.contains(&node.id));
+            let mut kinds = kinds.get(&node.id).cloned().unwrap_or_default();
+            // A node that joins after a reset can have the name of a silent one.
+            kinds.retain(|kind| node.is_down == (*kind == Kind::ReplicaMayRun));
+            // The snapshot gives a silent node the program of the member that describes it.
+            if node.is_down && survey.witness(&node.id).is_some_and(|(by, _)| has(&by.id, Kind::ImitatesBugs))
+            {
+                kinds.insert(Kind::ImitatesBugs);
+            }
             Exposed {
                 id: node.id,
                 address: node.address.clone(),
                 master: node.master,
                 has_slots: !node.slots.is_empty(),
-                files: if node.is_down { Some(Files::Silent) } else { Files::of(node) },
                 is_slotproof: node.server.is_slotproof(),
-                is_hardened,
-                can_be_hardened: node.server.can_be_hardened(),
-                is_refilled: is_hardened && has_replica && node.effective_settings().start_asks_peers(),
-                has_replica,
-                is_linearizable: node.shows(Reading::is_linearizable),
-                is_sole_member: node.shows(Reading::is_sole_member),
+                kinds,
             }
         };
-        let nodes = cluster.nodes.iter().filter(may_run).map(exposed).collect();
+        let may_run = |node: &&Node| !node.is_down || has(&node.id, Kind::ReplicaMayRun);
+        let (nodes, access) = (cluster.nodes.iter().filter(may_run).map(exposed).collect(), &survey.access);
         let user = access.user.as_ref().map(|user| format!("--user {} ", quote(user)));
         let login = user.unwrap_or_default() + access.password.as_ref().map_or("", |_| "-a PASSWORD ");
-        Self { nodes, shards: BTreeSet::new(), login }
+        Self { nodes, shards: BTreeSet::new(), has_too_few_masters: found.has(Kind::TooFewMasters), login }
     }
 
     /// Leaves the shards of other masters out of what an operator should remove.
@@ -165,8 +135,9 @@ impl Exposure {
             .filter(|n| self.shards.is_empty() || self.shards.contains(&n.master.unwrap_or(n.id)))
     }
 
-    fn with_files(&self, files: Files) -> Option<String> {
-        several(self.concerned().filter(|n| n.files == Some(files)))
+    /// Names the nodes of these shards that have such a finding.
+    fn with(&self, kind: Kind) -> Option<String> {
+        several(self.concerned().filter(|n| n.has(kind)))
     }
 
     fn masters(&self) -> impl Iterator<Item = &Exposed> + Clone {
@@ -182,42 +153,43 @@ impl Exposure {
     pub(super) fn without_view(&self) -> Option<String> {
         let masters =
             self.concerned().filter(|n| n.master.is_none() && (n.has_slots || !self.shards.is_empty()));
-        several(masters.filter(|n| !n.is_linearizable))
+        several(masters.filter(|n| !n.has(Kind::HasView)))
     }
 
     /// Whether any of these shards is linearizable.
     pub(super) fn has_views(&self) -> bool {
-        self.concerned().any(|n| n.is_linearizable)
+        self.concerned().any(|n| n.has(Kind::HasView))
     }
 
     /// Returns a master of these shards whose failure stops its shard, although it has a replica.
     pub(super) fn sole_member(&self) -> Option<String> {
-        several(self.concerned().filter(|n| n.is_sole_member && n.has_replica))
+        self.with(Kind::SoleMember)
     }
 
     /// Whether one of these faults is known to lose writes at some node, with or without a change.
     pub(super) fn loses_writes(&self, faults: Faults) -> bool {
-        self.nodes.iter().any(|n| n.files.is_some_and(|files| files.loses(faults)))
+        self.nodes.iter().any(|n| n.loses(faults))
     }
 
     /// Whether these faults can meet files of which it is not known what they keep.
     pub(super) fn is_in_doubt(&self, faults: Faults) -> bool {
-        let is_unknown =
-            |n: &Exposed| matches!(n.files, Some(Files::Unfinished | Files::Unshown | Files::Silent));
+        let is_unknown = |n: &Exposed| {
+            matches!(n.files(), Some(Kind::AwaitsRewrite | Kind::FilesUnshown | Kind::ReplicaMayRun))
+        };
         (faults.crashes > 0 || faults.power_failures > 0) && self.nodes.iter().any(is_unknown)
     }
 
     /// Names the nodes that do not show what their files keep.
     pub(super) fn warnings(&self, faults: Faults) -> Vec<String> {
-        let nodes = |files| several(self.nodes.iter().filter(|n| n.files == Some(files)));
-        let silent = nodes(Files::Silent).map(|nodes| {
+        let nodes = |kind| several(self.nodes.iter().filter(|n| n.has(kind)));
+        let silent = nodes(Kind::ReplicaMayRun).map(|nodes| {
             format!(
                 "After a promotion, a restart may not keep the data of {nodes}: no answer shows the files"
             )
         });
         // The first part of the answer names such nodes if the change concerns them.
         let unshown =
-            nodes(Files::Unshown).filter(|_| self.with_files(Files::Unshown).is_none()).map(|nodes| {
+            nodes(Kind::FilesUnshown).filter(|_| self.with(Kind::FilesUnshown).is_none()).map(|nodes| {
                 format!(
                     "A restart may not keep the data of {nodes}: `appendonly` or `appendfsync` is not shown"
                 )
@@ -242,9 +214,8 @@ impl Exposure {
             (false, true) => ("appendonly yes", "each write goes to a file"),
             (false, false) => ("appendonly yes appendfsync always", syncs),
         };
-        let weak = [Files::Snapshots, Files::WrittenLate, Files::SyncedLate];
-        for files in weak.into_iter().filter(|files| files.loses(Faults { crashes: 1, ..faults })) {
-            let (Some(nodes), [event, loss, cause]) = (self.with_files(files), files.loss()) else {
+        for files in FILES.into_iter().filter(|files| loses(*files, Faults { crashes: 1, ..faults })) {
+            let (Some(nodes), [event, loss, cause]) = (self.with(files), loss_in_words(files)) else {
                 continue;
             };
             all.push(removable(
@@ -254,15 +225,17 @@ impl Exposure {
                 vec![call(&format!("CONFIG SET {settings}"))],
             ));
         }
-        if let Some(nodes) = self.with_files(Files::Unfinished) {
-            all.push(removable(                format!(
+        if let Some(nodes) = self.with(Kind::AwaitsRewrite) {
+            all.push(removable(
+                format!(
                     "The append-only file of {nodes} awaits a rewrite. If that is the first one, a restart can lose all keys"
                 ),
                 "Wait until this shows no rewrite, and repeat a failed one by BGREWRITEAOF",
-"A restart during the first rewrite can lose all keys. Wait until this shows no rewrite",
-                vec![call("INFO persistence")],));
+                "A restart during the first rewrite can lose all keys. Wait until this shows no rewrite",
+                vec![call("INFO persistence")],
+            ));
         }
-        if let Some(nodes) = self.with_files(Files::Unshown) {
+        if let Some(nodes) = self.with(Kind::FilesUnshown) {
             all.push(removable(
                 format!(
                     "A restart may not keep the data of {nodes}: `appendonly` or `appendfsync` is not shown"
@@ -272,9 +245,8 @@ impl Exposure {
                 vec![call("CONFIG GET 'append*'")],
             ));
         }
-        let is_alone = |n: &&Exposed| {
-            n.master.is_none() && !n.has_replica && (n.has_slots || self.shards.contains(&n.id))
-        };
+        let is_alone =
+            |n: &&Exposed| n.has(Kind::Unprotected) && (n.has_slots || self.shards.contains(&n.id));
         let alone = self.concerned().filter(is_alone);
         let join = |n: &Exposed| {
             format!(
@@ -292,7 +264,7 @@ impl Exposure {
             );
             all.push(Removable { adds_failover: true, ..replica });
         }
-        if let Some(nodes) = several(self.concerned().filter(|n| n.can_be_hardened)) {
+        if let Some(nodes) = self.with(Kind::ImitatesBugs) {
             all.push(removable(
                 format!("The rules of {nodes} have the known bugs of another server"),
                 HARDEN,
@@ -311,15 +283,16 @@ impl Exposure {
                 .filter(|n| *n > 0)
                 .map(|n| format!("{n} of {all} masters"))
         };
-        let loses = |n: &Exposed| n.files.is_some_and(|files| files.loses(Faults { crashes: 1, ..faults }));
-        let has_replicas = self.masters().any(|n| n.has_replica && !n.is_linearizable);
+        let has_replicas = self.masters().any(|n| !n.has(Kind::Unprotected) && !n.has(Kind::HasView));
         let risks = [
-            count(&|n| loses(n) && !n.is_refilled).map(|some| format!("{some} can lose writes in a restart")),
-            count(&|n| !n.has_replica).map(|some| format!("{some} have no replica to replace them")),
-            count(&|n| n.has_replica && n.is_sole_member).map(|some| {
+            count(&|n| n.loses(Faults { crashes: 1, ..faults }) && !n.has(Kind::Refilled))
+                .map(|some| format!("{some} can lose writes in a restart")),
+            count(&|n| n.has(Kind::Unprotected))
+                .map(|some| format!("{some} have no replica to replace them")),
+            count(&|n| n.has(Kind::SoleMember)).map(|some| {
                 format!("{some} have no member among their replicas, so their failure stops their shard")
             }),
-            has_replicas.then(|| match all < ENOUGH_MASTERS {
+            has_replicas.then(|| match self.has_too_few_masters {
                 true => "With fewer than three masters, no replica is elected".into(),
                 false => "A failover loses the writes that the replica has not received".into(),
             }),
@@ -333,18 +306,20 @@ impl Exposure {
     /// permanent failure counts without a failover too, or a cluster would seem safer without replicas.
     pub(super) fn losses_of_move(&self, masters: &BTreeSet<NodeId>, faults: Faults) -> Vec<Tried> {
         let masters = self.nodes.iter().filter(|n| masters.contains(&n.id));
-        let is_weak = |n: &&Exposed| !n.is_refilled && n.files.is_some_and(|files| files.loses(faults));
+        let is_weak = |n: &&Exposed| !n.has(Kind::Refilled) && n.loses(faults);
         let mut losses =
             Vec::from_iter(masters.clone().find(is_weak).map(|n| n.restart("gives or takes keys")));
-        let has_no_majority = self.masters().count() < ENOUGH_MASTERS;
-        let is_final = |n: &&Exposed| !n.is_hardened && (!n.has_replica || n.has_slots && has_no_majority);
-        let ending = masters.filter(is_final).min_by_key(|n| n.has_replica).filter(|_| faults.crashes > 0);
+        let is_final = |n: &&Exposed| {
+            n.has(Kind::NotHardened) && (n.has(Kind::Unprotected) || n.has_slots && self.has_too_few_masters)
+        };
+        let ending =
+            masters.filter(is_final).min_by_key(|n| !n.has(Kind::Unprotected)).filter(|_| faults.crashes > 0);
         losses.extend(ending.map(|node| {
             let fault = format!("{} fails permanently", node.address);
             let steps = vec![format!("{} gives or takes keys", node.address), format!("{fault} (fault)")];
-            match node.has_replica {
-                true => loss(fault, Harm::Unreachable, "no majority is left to elect its replica", steps),
-                false => loss(fault, Harm::KeyLost, "it has no replica", steps),
+            match node.has(Kind::Unprotected) {
+                false => loss(fault, Harm::Unreachable, "no majority is left to elect its replica", steps),
+                true => loss(fault, Harm::KeyLost, "it has no replica", steps),
             }
         }));
         losses
@@ -353,8 +328,9 @@ impl Exposure {
     /// Returns the loss that a promotion adds, if the new master has weaker files than the old one.
     pub(super) fn loss_of_promotion(&self, old: NodeId, new: NodeId, faults: Faults) -> Option<Tried> {
         let [old, new] = [old, new].map(|id| self.nodes.iter().find(|n| n.id == id));
-        let (before, after) = (old?.files?, new?.files?);
-        (after < before && after.loses(faults)).then(|| new.map(|it| it.restart("becomes the master")))?
+        let (old, new) = (old?, new?);
+        let rank = |node: &Exposed| FILES.iter().position(|it| node.has(*it)).unwrap_or(FILES.len());
+        (rank(new) < rank(old) && new.loses(faults)).then(|| new.restart("becomes the master"))
     }
 }
 
@@ -363,8 +339,22 @@ pub(super) const HARDEN: &str = "Start the nodes with cluster-rules hardened, on
 pub(super) const HARDENED_NODE: &str = "slotproof node CONFIG_FILE --cluster-rules hardened";
 
 impl Exposed {
+    fn has(&self, kind: Kind) -> bool {
+        self.kinds.contains(&kind)
+    }
+
+    /// Returns `None` if its files keep each write, and for saved views.
+    fn files(&self) -> Option<Kind> {
+        FILES.into_iter().find(|it| self.has(*it))
+    }
+
+    fn loses(&self, faults: Faults) -> bool {
+        self.files().is_some_and(|files| loses(files, faults))
+    }
+
     fn restart(&self, before: &str) -> Tried {
-        let (address, [event, lost, cause]) = (&self.address, self.files.unwrap_or(Files::Snapshots).loss());
+        let (address, [event, lost, cause]) =
+            (&self.address, loss_in_words(self.files().unwrap_or(Kind::SnapshotsOnly)));
         let fault = format!("{address} has a {event}");
         let steps = vec![format!("{address} {before}"), format!("{fault} (fault)")];
         loss(fault, Harm::KeyLost, &format!("it lacks {lost}, because {cause}"), steps)

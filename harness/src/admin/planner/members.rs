@@ -13,6 +13,7 @@ use super::strategy::Tool;
 use super::trial::Trial;
 use super::{Faults, Limits, Part, Way, doubts, study};
 use crate::admin::client::Peer;
+use crate::admin::findings::Findings;
 use crate::admin::manager::{Add, Survey};
 use crate::admin::{Result, failed, readiness};
 
@@ -65,7 +66,7 @@ pub(super) fn add(survey: &mut Survey, wanted: &Add, limits: &Limits, way: Way) 
     let mut snapshot = Snapshot::read(survey)?;
     snapshot.nodes.extend(Snapshot::read(&mut new)?.nodes);
     survey.members.append(&mut new.members);
-    let mut notes = doubts::notes(&snapshot, survey);
+    let mut notes = doubts::notes(&snapshot, survey, &Findings::of_setup(survey));
     notes.warnings.extend(readiness::after_steps(survey, &join(id, Some(host), master))?.into_warnings()?);
     study::answer(&snapshot, &survey.entry, &[Box::new(Joiner { id, host, master })], (limits, way), notes)
 }

@@ -40,8 +40,8 @@ mod replace;
 mod report;
 mod request;
 mod risks;
+mod rules_used;
 mod saved;
-mod server;
 mod settings;
 mod slots;
 mod snapshot;
@@ -68,6 +68,7 @@ use crate::admin::manager::removal::{named, removable};
 use crate::admin::manager::{self, Move, Survey, copies};
 use crate::admin::{Result, failed, readiness};
 
+pub use crate::admin::manager::server::Server;
 pub use accepted::AcceptedRisks;
 pub use answer::{Answer, Remedy};
 pub use comparison::{Comparison, Loss, Outcome, Safer};
@@ -87,8 +88,8 @@ pub use replace::report_replacement;
 pub use report::Report;
 pub use request::{Change, Limits, MoveTerms};
 pub use risks::Risks;
+pub use rules_used::RulesUsed;
 pub use saved::SavedCluster;
-pub use server::{RulesUsed, Server};
 pub use snapshot::{Node, Snapshot};
 pub use strategy::{Strategy, Tool};
 pub use theorem::{Assumption, Theorem};
@@ -135,9 +136,10 @@ pub fn report(
         }
     };
     let mut snapshot = Snapshot::read(&mut survey)?;
-    let mut notes = doubts::notes(&snapshot, &survey);
+    let setup = Findings::of_setup(&survey);
+    let mut notes = doubts::notes(&snapshot, &survey, &setup);
     notes.warnings.extend(readiness::after_steps(&mut survey, &steps)?.into_warnings()?);
-    doubts::name_silent_masters(&snapshot, &survey, gone, &mut notes);
+    doubts::name_silent_masters(&snapshot, &setup, gone, &mut notes);
     // The worlds of a removal have no elections.
     if let (Change::Failover(_), [replica, ..]) = (change, &survey.members[..]) {
         notes.exposure.narrow_to([gone]);
@@ -149,7 +151,7 @@ pub fn report(
             }
         }
         notes.losses.extend(notes.exposure.loss_of_promotion(gone, replica.id, limits.faults));
-        doubts::assume_silent_replicas_run(&mut snapshot, &mut notes);
+        doubts::assume_silent_replicas_run(&mut snapshot, &setup, &mut notes);
     }
     study::answer(&snapshot, entry, &[part], (limits, way), notes)
 }

@@ -22,6 +22,7 @@ use super::{
     Answer, Evidence, Faults, Limits, Part, Way, doubts, handover, preflight, slots, study, unforwarded,
     unmodified,
 };
+use crate::admin::findings::Findings;
 use crate::admin::manager::{Move, Survey};
 use crate::admin::observe::{Checked, Reading};
 use crate::admin::{Error, Result, failed, readiness};
@@ -62,8 +63,9 @@ impl<'a> Moves<'a> {
     /// When a node does not answer, or the atomic migration is wanted and not possible.
     pub(super) fn read(survey: &mut Survey, moves: &'a [Move], tool: Tool, terms: MoveTerms) -> Result<Self> {
         let mut cluster = Snapshot::read(survey)?;
-        let mut notes = doubts::notes(&cluster, survey);
-        doubts::assume_silent_replicas_run(&mut cluster, &mut notes);
+        let found = Findings::of_setup(survey);
+        let mut notes = doubts::notes(&cluster, survey, &found);
+        doubts::assume_silent_replicas_run(&mut cluster, &found, &mut notes);
         let reads = unmodified::reads_at_replicas(survey, &cluster, moves)?;
         notes.warnings.splice(..0, reads.clone());
         Ok(Self { reads, ..Self::new(survey, (cluster, notes), moves, tool, terms)? })

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::exposure::Exposure;
-use super::server::RulesUsed;
+use super::rules_used::RulesUsed;
 use super::theorem::Theorem;
 use super::tried::Tried;
 

@@ -15,6 +15,7 @@ use super::snapshot::Snapshot;
 use super::trial::Trial;
 use super::{Faults, Limits, Part, Way, doubts, preflight, study};
 use crate::admin::client::Access;
+use crate::admin::findings::Findings;
 use crate::admin::manager::{Seen, bytes, counted};
 use crate::admin::readiness::replacement::{Replacement, Stage};
 use crate::admin::{Result, failed, readiness};
@@ -40,7 +41,7 @@ pub(super) fn plan(
 ) -> Result<Report> {
     let (accepted, before_search) = command.unzip();
     let cluster = Snapshot::read(&mut replacement.survey)?;
-    let mut notes = doubts::notes(&cluster, &replacement.survey);
+    let mut notes = doubts::notes(&cluster, &replacement.survey, &Findings::of_setup(&replacement.survey));
     let mut ready = readiness::of_replacement(replacement)?;
     notes.conditions.extend(accepted.unwrap_or_default().waive(&mut ready));
     preflight::note(ready, false, &mut notes, &mut Default::default());

@@ -12,7 +12,7 @@ use super::evidence::{Conditions, Evidence, Totals};
 use super::notes::{GUARANTEE, Notes};
 use super::reads::Reads;
 use super::risks::Risks;
-use super::server::RulesUsed;
+use super::rules_used::RulesUsed;
 use super::strategy::Strategy;
 use super::theorem::Theorem;
 use super::tried::{Harm, Tried};

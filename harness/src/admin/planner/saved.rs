@@ -3,8 +3,9 @@
 
 use super::exposure::Exposure;
 use super::notes::Notes;
-use super::server::Server;
 use super::snapshot::Snapshot;
+use crate::admin::findings::Findings;
+use crate::admin::manager::server::Server;
 use crate::admin::manager::{SavedViews, Survey};
 use crate::admin::{Result, failed};
 
@@ -26,8 +27,9 @@ impl SavedCluster {
         if self.views.views().is_empty() {
             return Err(failed("a plan needs CLUSTER NODES or nodes.conf: --cluster check shows no epochs"));
         }
-        let survey = self.views.survey(self.entry.as_deref())?;
+        let mut survey = self.views.survey(self.entry.as_deref())?;
         let server = self.server.clone().unwrap_or_else(|| Server::new(|_| None, None));
+        survey.members.iter_mut().for_each(|it| it.facts.server = Some(server.clone()));
         let snapshot = Snapshot::saved(&survey, &self.views, &server);
         let mut cannot_tell = self.views.gaps(&survey);
         cannot_tell.push(match self.server {
@@ -35,7 +37,7 @@ impl SavedCluster {
             None => "settings, and the server: name it, as in --server valkey-9.1.0".into(),
         });
         let not_tried = vec!["nodes that differ from each other in their programs or settings".into()];
-        let exposure = Exposure::of(&snapshot, &survey.access);
+        let exposure = Exposure::of(&snapshot, &survey, &Findings::of_setup(&survey));
         Ok((survey, snapshot, Notes { cannot_tell, not_tried, exposure, ..Notes::default() }))
     }
 }

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use slotproof_model::{Flags, NodeId, SlotSet};
 
-use super::server::Server;
-use super::settings::Settings;
+use crate::admin::manager::server::Server;
+use crate::admin::manager::settings::Settings;
 use crate::admin::manager::{Member, SavedViews, Seen, Survey};
 use crate::admin::observe::{Policy, Reading};
 use crate::admin::{Result, failed};
@@ -93,23 +93,11 @@ impl Node {
 
     /// Reads the state, the jobs and the settings of a member.
     fn read(member: &mut Member) -> Result<Self> {
-        let reading = member.read_state()?;
-        let peer = &mut member.peer;
-        if let Some(why) = reading.info.as_ref().err().or(reading.cluster.as_ref().err()) {
-            return Err(failed(format!("{}: {why}", peer.address())));
-        }
-        let mut server = Server::new(|name| reading.field(name), reading.cluster_rules(peer)?.as_deref());
-        if server.hands_over() && !peer.hands_over()? {
-            server = server.without_jobs();
-        }
+        let (reading, server) = member.read_setup()?;
         let mut node = Self::of(member, server, reading.number("cluster_current_epoch").unwrap_or(0));
         node.no_failover |= reading.unapplied_write().is_some() && member.flags.any(Flags::REPLICA);
         node.is_volatile = reading.has_aof() != Some(true);
-        node.settings = Settings::read(&mut member.peer)?;
-        member.read_jobs(&reading)?;
-        if !node.is_volatile || reading.says("handover_files", "aof") {
-            node.policy = Policy::read(&mut member.peer)?;
-        }
+        (node.settings, node.policy) = (member.facts.settings, member.facts.policy.unwrap_or_default());
         Ok(Self { reading: Some(reading), ..node })
     }
 
@@ -232,18 +220,6 @@ impl Snapshot {
             self.nodes.iter().filter(|n| n.master == Some(*master) && !n.is_down).collect();
         all.sort_by_key(|n| n.no_failover);
         all
-    }
-
-    /// Returns the positions of the replicas that do not answer, but that their master has not marked as
-    /// failed. If it does not answer either, the other nodes decide. Each has its master with it.
-    pub(super) fn silent_replicas(&self) -> impl Iterator<Item = (usize, &Node)> {
-        self.nodes.iter().enumerate().filter(|(_, n)| n.is_down).filter_map(|(n, replica)| {
-            let master = self.node(&replica.master?)?;
-            let judges = self.nodes.iter().filter(|it| !it.is_down && (master.is_down || it.id == master.id));
-            let mut views = judges.flat_map(|it| &it.view);
-            let runs = views.any(|seen| seen.id == replica.id && !seen.flags.any(Flags::FAIL));
-            runs.then_some((n, master))
-        })
     }
 
     /// Returns the address of a node.

@@ -11,7 +11,7 @@ use super::faults::REPLICATION_STREAM;
 use super::laboratory::{BeforeSearch, Laboratory};
 use super::notes::Notes;
 use super::report::Report;
-use super::server::RulesUsed;
+use super::rules_used::RulesUsed;
 use super::snapshot::{MAX_LINEUPS, Snapshot};
 use super::trial::{Round, Trial};
 use super::tried::{Cause, Harm, Tried};

@@ -12,11 +12,11 @@ use slotproof_model::{Address, Flags, NodeId, Rules, SlotSet};
 use super::crashes::{End, Kind, includes};
 use super::laboratory::Laboratory;
 use super::notes::Notes;
-use super::settings::Settings;
 use super::slots::{Pair, pairs};
 use super::snapshot::Snapshot;
 use super::trial::{Round, Trial};
 use super::*;
+use crate::admin::manager::settings::Settings;
 use crate::admin::manager::{Seen, set_of};
 
 /// Returns a cluster in which all nodes agree. Each master has its slots and an epoch, and each

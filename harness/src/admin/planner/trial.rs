@@ -7,7 +7,7 @@ use super::cast::rules_of;
 use super::crashes::{Combination, End, Kind};
 use super::draft::Draft;
 use super::faults::Faults;
-use super::server::RulesUsed;
+use super::rules_used::RulesUsed;
 use super::settings::Guess;
 use super::snapshot::Node;
 use super::words::Words;

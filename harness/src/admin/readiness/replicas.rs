@@ -6,8 +6,8 @@ use slotproof_model::{Flags, NodeId};
 
 use super::context::Check;
 use super::nodes::Node;
-use crate::admin::findings::Kind;
 use crate::admin::findings::replicas::lacks_write;
+use crate::admin::findings::{Kind, links};
 use crate::admin::manager::shell::quote;
 use crate::admin::manager::{Member, jobs};
 use crate::admin::observe::{Link, Reading};
@@ -108,21 +108,13 @@ impl Check<'_> {
         match replica.reading.link() {
             Some(Link::Up) if applies => self.keeps_up(replica, master, &name),
             Some(Link::Up) => {}
-            Some(Link::Copying) => {
-                self.answer.refuse(
-                    Kind::Copying,
-                    id,
-                    format!("{name} is still copying the data of its master"),
-                );
-            }
-            Some(Link::Down) => {
-                let since = replica.reading.unlinked_seconds().filter(|seconds| *seconds < u64::MAX);
-                let since = since.map_or(String::new(), |seconds| format!(", lost {seconds} s ago"));
-                let cause =
-                    self.survey.refused_login(id, master.id).map_or(String::new(), |why| format!(": {why}"));
-                let text =
-                    format!("{name} is not in sync with its master (master_link_status:down{since}){cause}");
-                self.answer.refuse(Kind::ReplicaWithoutLink, id, text);
+            Some(link) => {
+                let refusal =
+                    (link == Link::Down).then(|| self.survey.refused_login(id, master.id)).flatten();
+                if let Some(finding) = links::broken(self.survey, [id, master.id], &replica.reading, refusal)
+                {
+                    self.answer.add_new(finding);
+                }
             }
             None if replica.reading.is_master() == Some(true) => {
                 self.answer.refuse(Kind::NoMaster, id, format!("{name} has just become a master"));

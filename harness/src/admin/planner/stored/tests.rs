@@ -8,10 +8,10 @@ use std::sync::Arc;
 use slotproof_model::NodeId;
 
 use super::*;
+use crate::admin::manager::settings::Settings;
 use crate::admin::manager::{Move, set_of};
 use crate::admin::planner::crashes::End;
 use crate::admin::planner::laboratory::Laboratory;
-use crate::admin::planner::settings::Settings;
 use crate::admin::planner::snapshot::Snapshot;
 use crate::admin::planner::tests::{ONE_CRASH, UNLIMITED, cluster};
 use crate::admin::planner::trial::Round;

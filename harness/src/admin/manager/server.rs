@@ -1,14 +1,8 @@
 //! Derives the rules of the protocol that a server follows from its fields of INFO.
 
-use std::collections::BTreeMap;
-use std::fmt;
-
-use serde::Serialize;
 use slotproof_model::recipe::Atomic;
-use slotproof_model::rules::{Coverage, Product, Rules, Version, parse_version};
+use slotproof_model::rules::{Product, Rules, Version, parse_version};
 
-use super::settings::Settings;
-use crate::admin::Result;
 use crate::admin::client::info::version;
 use crate::admin::client::short;
 
@@ -21,45 +15,6 @@ pub struct Server {
     pub rules: &'static str,
     /// The switches of these rules that differ in its version.
     pub switches: Vec<(&'static str, bool)>,
-}
-
-/// The rules by which a plan has judged a server.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[non_exhaustive]
-pub struct RulesUsed {
-    /// The name and version of the server.
-    pub server: String,
-    /// The name of the rules in the worlds, such as `valkey_9_1` or `valkey_8_0_2`.
-    pub name: String,
-    /// The set of rules that is nearest to these, one of [`Rules::SETS`].
-    pub rules: &'static str,
-    /// The switches that differ from this set, with their values.
-    pub switches: BTreeMap<&'static str, bool>,
-    /// Whether these are the rules of the server's version. Otherwise they only stand in for them.
-    pub exact: bool,
-    /// Whether the server is newer than all versions that the table of switches was compared with.
-    pub newer_than_known: bool,
-    /// The directives of the protocol that differ from their defaults, as in a configuration file.
-    pub settings: Vec<String>,
-}
-
-impl fmt::Display for RulesUsed {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Rules for {}: {}", self.server, self.name)?;
-        if !self.settings.is_empty() {
-            write!(f, ", with {}", self.settings.join(", "))?;
-        }
-        f.write_str(".")?;
-        if self.newer_than_known {
-            f.write_str(" This version is newer than the table of rules.")?;
-        }
-        if self.exact {
-            return Ok(());
-        }
-        f.write_str(
-            " These rules only stand in for those of this server, which may have other bugs or fewer.",
-        )
-    }
 }
 
 /// The parts of [`Server::name`] that say what kind of server it is.
@@ -88,7 +43,7 @@ impl std::str::FromStr for Server {
 impl Server {
     /// Creates the server from its fields of INFO and the value of its directive `cluster-rules`,
     /// if that is known. Without it the weaker rules are assumed.
-    pub(super) fn new<'a>(field: impl Fn(&str) -> Option<&'a str>, rules: Option<&str>) -> Self {
+    pub(crate) fn new<'a>(field: impl Fn(&str) -> Option<&'a str>, rules: Option<&str>) -> Self {
         if let Some(own) = field("slotproof_version") {
             let rules = rules.and_then(Rules::named);
             let rules = Rules::NAMES.into_iter().find(|name| Rules::named(name) == rules);
@@ -113,17 +68,17 @@ impl Server {
     }
 
     /// Returns this server as a hardened Slotproof node of a release that has no atomic migration.
-    pub(super) fn without_jobs(self) -> Self {
+    pub(crate) fn without_jobs(self) -> Self {
         Self { switches: vec![("exports_slots", false), ("hands_over", false)], ..self }
     }
 
     /// Whether it is a Slotproof node that has the hand-over.
-    pub(super) fn hands_over(&self) -> bool {
+    pub(crate) fn hands_over(&self) -> bool {
         self.is_slotproof() && self.rules == "hardened" && self.switches.is_empty()
     }
 
     /// Returns its product and version, if it is Redis or Valkey.
-    fn release(&self) -> Option<(Product, Version)> {
+    pub(crate) fn release(&self) -> Option<(Product, Version)> {
         let (product, version) = match self.name.split_once(' ')? {
             ("redis", version) => (Product::Redis, version),
             ("valkey", version) => (Product::Valkey, version),
@@ -134,7 +89,7 @@ impl Server {
 
     /// Returns the name under which a world has its rules. A Slotproof node without the hand-over gets the
     /// hardened rules, because no world gives it a job.
-    pub(super) fn rules_name(&self) -> String {
+    pub(crate) fn rules_name(&self) -> String {
         if self.switches.is_empty() || self.is_slotproof() {
             self.rules.into()
         } else {
@@ -143,42 +98,28 @@ impl Server {
     }
 
     /// Returns its rules, with the switches of its version.
-    pub(super) fn all_rules(&self) -> Rules {
+    pub(crate) fn all_rules(&self) -> Rules {
         Rules::named(&self.rules_name()).unwrap_or_default()
     }
 
     /// Returns its atomic migration, if it has one.
-    pub(super) fn atomic(&self) -> Option<Atomic> {
+    pub(crate) fn atomic(&self) -> Option<Atomic> {
         let of_release = || self.release().and_then(|(product, version)| Atomic::of(product, version));
         self.hands_over().then_some(Atomic::HandOver).or_else(of_release)
     }
 
     /// Whether it could follow the hardened rules, but does not.
-    pub(super) fn can_be_hardened(&self) -> bool {
+    pub(crate) fn can_be_hardened(&self) -> bool {
         self.is_slotproof() && !self.hides_rules() && self.rules != "hardened"
     }
 
-    pub(super) fn is_slotproof(&self) -> bool {
+    pub(crate) fn is_slotproof(&self) -> bool {
         self.name.starts_with(SLOTPROOF)
     }
 
     /// Whether it is a Slotproof node that has not reported its rules.
-    pub(super) fn hides_rules(&self) -> bool {
+    pub(crate) fn hides_rules(&self) -> bool {
         self.name.ends_with(UNKNOWN_RULES)
-    }
-
-    /// Describes the rules that a world has for it.
-    pub(super) fn judged_with(&self, settings: Settings) -> RulesUsed {
-        let coverage = self.release().map(|(product, version)| Rules::of(product, version).coverage);
-        RulesUsed {
-            server: self.name.clone(),
-            name: self.rules_name(),
-            rules: self.rules,
-            switches: self.switches.iter().copied().collect(),
-            exact: self.is_slotproof() && !self.hides_rules() || coverage == Some(Coverage::Exact),
-            newer_than_known: coverage == Some(Coverage::Newer),
-            settings: settings.changed().collect(),
-        }
     }
 }
 
@@ -205,9 +146,5 @@ mod tests {
         let own = of(&[("redis_version", "7.0.15"), ("slotproof_version", "0.1.0")], Some("redis"));
         assert!(own.can_be_hardened());
         assert!(!redis.can_be_hardened());
-        assert_eq!(redis.judged_with(Settings::defaults()).to_string(), "Rules for redis 7.0.15: redis_7_0.");
-        assert!(!valkey.judged_with(Settings::defaults()).newer_than_known);
-        let future = of(&[("redis_version", "99.0.0")], None);
-        assert!(future.judged_with(Settings::defaults()).to_string().contains("newer than the table"));
     }
 }
