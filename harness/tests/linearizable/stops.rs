@@ -52,6 +52,9 @@ fn a_shard_waits_for_its_sole_member() -> io::Result<()> {
     let mut rig = start()?;
     rig.process(3).kill();
     insist(&rig, &["SET", &key(), "1"])?;
+    // Otherwise the replica may still count itself as a member, and names the other cause of this stop.
+    let (conf, sole_voter) = (rig.node(1).dir.join("nodes.conf"), format!("/{}=0", rig.network.name(0)));
+    wait_for("a peer knows the new view", || Ok(std::fs::read_to_string(&conf)?.contains(&sole_voter)))?;
     rig.process(0).kill();
     rig.process(3).restart()?;
     says_why(&rig, 3, "member-down", "has all its acknowledged writes. Start that node")?;

@@ -155,6 +155,10 @@ fn a_replaced_master_keeps_its_writes_if_a_slot_has_moved_on() -> io::Result<()>
     cluster.wait("the target knows the successor", |_| {
         Ok(target.ask("CLUSTER SLOTS")?.eq(&source.ask("CLUSTER SLOTS")?))
     })?;
+    // A new owner waits for each master that has not failed.
+    cluster.wait("it has failed", |_| {
+        Ok(target.ask("CLUSTER NODES")?.text().is_some_and(|it| it.contains(",fail ")))
+    })?;
     target.ask(&format!("CLUSTER SETSLOT 5460 IMPORTING {}", source.id()?))?;
     for node in [target, source] {
         node.ask(&format!("CLUSTER SETSLOT 5460 NODE {}", target.id()?))?;
