@@ -29,6 +29,7 @@ mod key_slots;
 mod language;
 mod layers;
 mod ledger;
+mod lost_slots;
 mod manual;
 mod methods;
 mod mixed;

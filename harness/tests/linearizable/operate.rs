@@ -19,6 +19,11 @@ fn said(line: &str) -> String {
 fn a_plan_knows_the_guarantee_and_its_limits() -> io::Result<()> {
     const GUARANTEE: &str = "The shards are linearizable";
     let rig = start_patient()?;
+    // The theorem needs each node to know the roles of the others.
+    let knows_replicas = |view: String| view.matches("slave").count() == 3;
+    rig.cluster.wait("all know the roles", |it| {
+        it.all(|node| Ok(node.ask("CLUSTER NODES")?.text().is_some_and(knows_replicas)))
+    })?;
     let (master, replica) = (rig.node(0).address(), rig.node(3).address());
     let reshard = format!("reshard {master} --to {} --ranges 0-9", rig.network.name(1));
     for line in [reshard.clone(), format!("failover {replica}"), format!("failover {replica} --force")] {
