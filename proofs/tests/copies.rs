@@ -402,3 +402,97 @@ fn each_seeded_fault_is_found() {
         assert!(checker.discovery(property).is_some(), "{fault:?}");
     }
 }
+
+/// One server, which writes its dump and its log under changing histories.
+mod files_of_one_server {
+    use slotproof_model::shard::{History, Seed, is_earlier_history};
+    use stateright::{Checker, Model, Property};
+
+    const ORDER: &str = "a dump that counts as earlier was written before the last write to the log";
+    /// The histories that two nodes have begun, in the order of time. The server is the first of these nodes.
+    const SIGNERS: [&str; 4] = ["aaaaa", "bbbbb", "aaaaa", "bbbbb"];
+
+    #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+    struct Server {
+        history: usize,
+        /// The latest history of each node that it has had. A node never goes back to an earlier one.
+        latest: [usize; 2],
+        dump: Option<usize>,
+        log: Option<usize>,
+        is_dump_later: bool,
+    }
+
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    enum Event {
+        Save,
+        Append,
+        /// It begins a history, or follows the other node.
+        Take(usize),
+    }
+
+    /// The seeded fault orders the histories of different nodes too.
+    struct Files {
+        ignores_signers: bool,
+    }
+
+    impl Files {
+        fn id(&self, history: usize) -> String {
+            let seed = Seed::new(1 + history as u64, 0);
+            let mut it = History::new(seed);
+            it.sign_as(SIGNERS[if self.ignores_signers { 0 } else { history }].into());
+            it.renew(seed);
+            it.id().to_owned()
+        }
+
+        fn counts_dump_as_earlier(&self, server: &Server) -> bool {
+            server
+                .dump
+                .zip(server.log)
+                .is_some_and(|(dump, log)| is_earlier_history(&self.id(dump), &self.id(log)))
+        }
+    }
+
+    impl Model for Files {
+        type State = Server;
+        type Action = Event;
+
+        fn init_states(&self) -> Vec<Server> {
+            vec![Server::default()]
+        }
+
+        fn actions(&self, server: &Server, events: &mut Vec<Event>) {
+            events.extend([Event::Save, Event::Append]);
+            events.extend((0..SIGNERS.len()).filter(|it| *it >= server.latest[it % 2]).map(Event::Take));
+        }
+
+        fn next_state(&self, server: &Server, event: Event) -> Option<Server> {
+            let mut next = server.clone();
+            match event {
+                Event::Save => (next.dump, next.is_dump_later) = (Some(server.history), true),
+                Event::Append => (next.log, next.is_dump_later) = (Some(server.history), false),
+                Event::Take(history) => (next.history, next.latest[history % 2]) = (history, history),
+            }
+            Some(next)
+        }
+
+        fn properties(&self) -> Vec<Property<Self>> {
+            vec![
+                Property::<Self>::always(ORDER, |it, server| {
+                    !(it.counts_dump_as_earlier(server) && server.is_dump_later)
+                }),
+                Property::<Self>::sometimes("a dump counts as earlier", |it, server| {
+                    it.counts_dump_as_earlier(server)
+                }),
+            ]
+        }
+    }
+
+    #[test]
+    fn only_the_histories_of_one_node_order_them() {
+        let explore = |ignores_signers| Files { ignores_signers }.checker().spawn_bfs().join();
+        let checker = explore(false);
+        checker.assert_properties();
+        assert_eq!(checker.unique_state_count(), 208);
+        assert!(explore(true).discovery(ORDER).is_some());
+    }
+}

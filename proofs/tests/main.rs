@@ -35,6 +35,7 @@ mod methods;
 mod mixed;
 mod model_check;
 mod old_copies;
+mod other_servers;
 mod partial_order;
 mod parts;
 mod quick_moves;

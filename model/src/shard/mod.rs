@@ -8,6 +8,7 @@
 //! | [`Lineage`] | the history to which the data belongs; partial or full synchronization; the offset that a replica announces; the place that a file names |
 //! | [`Origin`], [`Start`], [`ReplicaData`] | which of two copies of the data is newer |
 //! | [`OwnWrites`] | whether a replica saves its data before a dump replaces it |
+//! | [`OwnPart`] | which requests a replica of another server must not get |
 //! | [`file_report`] | what a node promises about its files |
 //! | [`Inquiry`] | whom a starting node asks, what each answer counts as, and whether the node joins |
 //! | [`Wait`] | who is served while a node has not joined |
@@ -21,7 +22,7 @@
 //! | [`keeping`] | which data files may be destroyed |
 //!
 //! [`Lineage`] and [`Inquiry`] have a state, which only their functions `step` change. [`Waking`],
-//! [`OwnWrites`] and [`durability::DurableOffset`] have one too. The other parts are plain functions.
+//! [`OwnWrites`], [`OwnPart`] and [`durability::DurableOffset`] have one too. The other parts are plain functions.
 //!
 //! ```
 //! use slotproof_model::shard::{Event, Lineage, Seed, Stream};
@@ -57,6 +58,7 @@ mod lineage;
 mod name;
 pub mod newest;
 mod origin;
+mod own_part;
 mod own_writes;
 mod service;
 mod sync;
@@ -68,6 +70,7 @@ pub use inquiry::{Answer, Contact, Decision, Inquiry, InquiryEvent, Limit, Own};
 pub use lineage::{Event, Lineage, Outcome, Stream};
 pub use name::{Bus, NameCheck, NameReply, check_name};
 pub use origin::{HeldData, Origin, ReplicaData, Start, info_field, is_earlier_history, progress};
+pub use own_part::OwnPart;
 pub use own_writes::OwnWrites;
 pub use service::{Request, Service, Wait, ends_wait};
 pub use sync::{FullSync, NoSync};

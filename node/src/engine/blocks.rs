@@ -1,7 +1,10 @@
-//! Keeps the blocks of an import from the replicas that cannot read them.
+//! Keeps the blocks of an import, and the messages of idempotent producers, from the replicas that cannot read
+//! them. [`OwnPart`] has the rules.
 //!
-//! All replicas share one stream. So a master puts a block there only if all readers have named the capability,
-//! and pass it on to none that has not. A reader without it that comes later gets a dump, and never a block.
+//! All replicas share one stream. So a master puts such a request there only if all readers have named the
+//! capability, and pass it on to none that has not. A reader without it that comes later gets a dump.
+
+use slotproof_model::shard::OwnPart;
 
 use super::{Control, Place, Server};
 
@@ -16,7 +19,7 @@ impl Control {
 
     /// Whether the stream may get a block. That of a master is passed on in any case.
     pub(crate) fn replicas_take_blocks(&self) -> bool {
-        self.replication.master.is_some() || !self.has_plain_readers()
+        OwnPart::may_grow(self.replication.master.is_some(), self.has_plain_readers())
     }
 
     /// Whether a replica, or a replica of that one, cannot read blocks.
@@ -27,7 +30,7 @@ impl Control {
 
     /// Whether a client that has the stream up to this offset cannot read the rest.
     pub(crate) fn misses_block(&self, client: Place, position: u64) -> bool {
-        !self.clients[client].reads_blocks && position < self.replication.blocks.end
+        self.replication.blocks.part.bars(self.clients[client].reads_blocks, position)
     }
 }
 
@@ -38,7 +41,8 @@ impl Server<'_> {
         if !std::mem::take(&mut control.replication.blocks.is_coming) {
             return;
         }
-        control.replication.blocks.end = control.replication.position();
+        let end = control.replication.position();
+        control.replication.blocks.part.note(end);
         for client in control.replication.replicas.clone() {
             let position = control.clients[client].replica.as_ref().and_then(|replica| replica.needs());
             if position.is_some_and(|position| control.misses_block(client, position)) {

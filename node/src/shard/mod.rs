@@ -175,8 +175,7 @@ pub(crate) fn backlog_size(config: &Config) -> usize {
 /// Where the stream has blocks.
 #[derive(Debug, Default)]
 pub(super) struct Blocks {
-    /// The stream has none behind this offset.
-    pub(crate) end: u64,
+    pub(crate) part: slotproof_model::shard::OwnPart,
     /// Whether the bytes that are about to be added have one.
     pub(crate) is_coming: bool,
 }

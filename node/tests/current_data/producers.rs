@@ -155,3 +155,24 @@ fn a_master_takes_no_message_that_its_replica_would_discard() {
     }
     assert_eq!(client.run("XLEN x"), ":1");
 }
+
+/// The backlog of a promoted replica has the requests of its former master.
+#[test]
+#[ignore = "needs Redis 8.8 in SLOTPROOF_REDIS8"]
+fn another_server_takes_a_dump_in_place_of_messages_that_it_has_missed() {
+    let folder = Folder::empty();
+    let (master, successor, other) = (start(&[]), start(&[]), start_peer(REDIS, &folder, ""));
+    let (mut client, mut second, mut third) = (master.client(), successor.client(), other.client());
+    follow(&mut second, &master);
+    follow(&mut third, &master);
+    // Nothing listens at this port, and the replica keeps its place in the stream.
+    assert_eq!(third.run("REPLICAOF 127.0.0.1 1"), "+OK");
+    wait_for("it has left", || client.run("INFO replication").contains("connected_slaves:1"));
+    create(&mut client);
+    let ids = send(&mut client);
+    promote(&mut client, &mut second);
+    follow(&mut third, &successor);
+    assert!(second.run("INFO stats").contains("sync_full:1"));
+    promote(&mut second, &mut third);
+    assert_eq!(send(&mut third), ids);
+}

@@ -101,7 +101,10 @@ impl Message<'_> {
         producers.record(self.producer, &self.name, id);
         let window = producers.window();
         call.data.db().note_producers(self.key);
-        keep_from_other_servers(call);
+        // The XADD of a master of Redis is passed on as it came.
+        if !call.session().repeats {
+            keep_from_other_servers(call);
+        }
         // A replica may have another usual window, or may still have the stream's last one.
         if is_first {
             propagate_window(call, self.key, window);
@@ -125,7 +128,7 @@ fn all_replicas_follow(call: &Call<'_>) -> Outcome {
 
 /// Makes a replica of another server take a dump if it comes later. It refuses that if it has no producers.
 fn keep_from_other_servers(call: &mut Call<'_>) {
-    if !call.session().repeats {
+    if !call.session().repeats || call.control.replication.is_master_client(call.client) {
         call.control.replication.expect_block();
     }
 }
@@ -143,6 +146,7 @@ pub(super) fn xidmprecord(call: &mut Call<'_>) -> Outcome {
     let message = Message { key: &args[1], producer: &args[2], name: args[3].into() };
     // A master names any other window before, even if this node has forgotten the default one meanwhile.
     message.record(call, id(&args[4])?, Window::default())?;
+    keep_from_other_servers(call);
     call.data.db().count_change();
     call.reply.ok();
     Ok(())
