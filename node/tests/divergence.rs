@@ -172,7 +172,7 @@ fn replicate_to(replica: &TestServer, lacking: &str) {
 }
 
 /// The words of the writes that only Redis 8.8 repeats.
-const OF_REDIS: &str = "diff diff1 andor one acked aggregate xnack xcfgset";
+const OF_REDIS: &str = "xnack xcfgset";
 
 #[test]
 #[ignore = "needs redis-server"]

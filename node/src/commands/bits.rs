@@ -282,6 +282,13 @@ fn bitop(call: &mut Call<'_>) {
             *byte = combine(*byte, source.get(i).copied().unwrap_or(0));
         }
     }
+    // A replica of Valkey or Redis 7 would discard an operation that it lacks.
+    if of_union.is_some() || args.is(1, "one") {
+        match len {
+            0 => call.propagate_instead([b"DEL", &args[2]]),
+            _ => call.propagate_instead([b"SET", &args[2], &result]),
+        }
+    }
     let db = call.data.db();
     if len > 0 {
         db.set(&args[2], Value::Str(Str::Grown(result)), Expiry::Never, now);

@@ -8,11 +8,11 @@ use std::collections::HashMap;
 use ahash::RandomState;
 
 use super::reply_members;
-use crate::commands::collections::{Outcome, Refusal, int, number};
+use crate::commands::collections::{Outcome, Refusal, int, number, propagate_stored};
 use crate::commands::{Spec, text};
 use crate::data::{EventKind, Set, ValueRef, Zset};
 use crate::engine::{Call, Data};
-use crate::resp::{Args, parse_f64};
+use crate::resp::{Args, parse_f64, score_text};
 
 /// The commands of this family.
 pub(in crate::commands) const SPECS: &[Spec] = &[
@@ -301,6 +301,13 @@ fn keep(call: &mut Call<'_>, operation: Operation, name: &'static str) -> Outcom
     }
     for (member, score) in members {
         zset.insert(&member, score, &limits);
+    }
+    // Only Redis 8.8 has COUNT, and another replica would discard the request.
+    if matches!(request.aggregate, Aggregate::Count) {
+        let words = zset
+            .members()
+            .flat_map(|(member, score)| [score_text(score).as_bytes().to_vec(), member.to_vec()]);
+        propagate_stored(&mut call.control.propagation, b"ZADD", &args[1], words);
     }
     call.reply.len(zset.len());
     call.data.store(&args[1], zset, (EventKind::Zset, name));

@@ -9,6 +9,9 @@ use crate::commands::text;
 use crate::data::{Entries, EventKind, Keep, Stream, StreamId};
 use crate::engine::Call;
 
+/// A propagated XDEL names at most this number of entries.
+const IDS_IN_REQUEST: usize = 1024;
+
 /// How a request removes the oldest entries.
 #[derive(Clone, Copy)]
 struct Trim {
@@ -155,6 +158,7 @@ fn propagate(call: &mut Call<'_>, words: &[(usize, String)]) {
 /// where it can. Returns the number of removed entries.
 fn trim_with_references(call: &mut Call<'_>, options: &Options) -> Result<usize, Refusal> {
     let (args, references) = (call.args, options.references.unwrap_or_default());
+    let repeats = call.session().repeats;
     let (key, propagation) = (&args[1], &mut call.control.propagation);
     let (Some(stream), Some(trim)) = (call.data.change_silently::<Stream>(key)?, options.trim) else {
         return Ok(0);
@@ -163,12 +167,20 @@ fn trim_with_references(call: &mut Call<'_>, options: &Options) -> Result<usize,
     let gone =
         stream.entries.trimmable(trim.keep, only_blocks, trim.limit, |id| references.allow(stream, id));
     let Some(last) = gone.last() else { return Ok(0) };
+    // ACKED can leave older entries. Redis 8.2 does not count the others as deleted then, but no request of
+    // Valkey or Redis 7 does that. So only a repeated request follows Redis.
+    let has_older = stream.entries.range(StreamId::MIN, *last).count() > gone.len();
+    if has_older && !repeats {
+        for ids in gone.chunks(IDS_IN_REQUEST) {
+            let words = ids.iter().map(|id| id.to_text().into_bytes());
+            propagation.instead([b"XDEL".to_vec(), key.to_vec()].into_iter().chain(words));
+        }
+        return Ok(gone.iter().filter(|id| stream.entries.delete(**id)).count());
+    }
     stream.entries.trim_these(&gone);
     for id in gone.iter().filter(|_| references == References::Delete) {
         acknowledge_everywhere(stream, key, *id, propagation);
     }
-    // If older entries have stayed, only ACKED removes the others without counting them as deleted.
-    let has_older = !stream.entries.is_empty() && stream.entries.first_id() < *last;
     match last.successor().filter(|_| has_older) {
         Some(next) => propagation.instead([b"XTRIM", key, b"MINID", next.to_text().as_bytes(), b"ACKED"]),
         None if has_older => propagation.instead([b"XTRIM", key, b"MAXLEN", b"0", b"ACKED"]),
