@@ -7,7 +7,8 @@ use std::ops::ControlFlow;
 use super::{OWN, REDIS, VALKEY, described, described_with, id, plan, small};
 use crate::support::script::{Heard, bulk};
 use crate::support::{
-    LIMIT, PLAN_LIMIT, checked, done, key_of, operate, redis_8, refused, says, slotproof, started, valkey,
+    LIMIT, PLAN_LIMIT, checked, done, key_of, operate, redis_8, refused, says, slotproof, started, tool,
+    valkey,
 };
 use slotproof::admin::client::Access;
 use slotproof::admin::manager::Move;
@@ -470,6 +471,53 @@ fn a_replica_that_lacks_a_write_of_redis_8_is_named() -> io::Result<()> {
     assert!(out.status.code() == Some(2) && out.stderr.contains("cannot be promoted"), "{}", out.text());
     done(&["del-node", &from, &replica.id()?])?;
     reshard(&from, &to).map(drop)
+}
+
+/// Redis 7.0 has no fields that expire.
+#[test]
+#[ignore = "needs redis-server 7.0"]
+fn a_replica_of_another_server_that_has_discarded_a_write_gets_no_failover() -> io::Result<()> {
+    let cluster = started(&[slotproof(), slotproof(), slotproof(), Program::Redis])?;
+    cluster.form(3)?;
+    let (master, replica) = (&cluster.nodes[0], &cluster.nodes[3]);
+    let reports = |text: &str| Ok(replica.ask("INFO")?.text().is_some_and(|info| info.contains(text)));
+    let audit = || {
+        Ok::<_, io::Error>(run(&tool().to_string_lossy(), &["audit", &master.address()], "", LIMIT)?.stdout)
+    };
+    replica.ask(&format!("CLUSTER REPLICATE {}", master.id()?))?;
+    cluster.wait("the replica has the data", |_| reports("master_link_status:up"))?;
+    cluster.wait("all know its role", |it| {
+        it.all(|node| Ok(node.ask("CLUSTER NODES")?.text().is_some_and(|it| it.contains("slave"))))
+    })?;
+    assert!(!audit()?.contains("replica-lacks-write"));
+    master.ask("HSETEX {06S}expiring EX 9000 FIELDS 1 field value")?;
+    cluster.wait("the replica has met the write", |_| reports("unexpected_error_replies:0").map(|it| !it))?;
+    // Otherwise the tool would already miss that command at the replica.
+    master.ask("CONFIG RESETSTAT")?;
+    assert!(audit()?.contains("replica-lacks-write"));
+    refused(&["failover", &replica.address()], "may lack writes of");
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs Valkey 9.1 and Redis 8.8"]
+fn idempotent_producers_go_only_to_a_server_that_has_them() -> io::Result<()> {
+    const MESSAGE: &str = "XADD {06S}stream IDMP producer 1 * field value";
+    const WHY: &str = "streams there have idempotent producers";
+    let (mut cluster, from, to) = with_a_key_at(&slotproof(), &valkey())?;
+    cluster.nodes[0].ask("CONFIG SET stream-idmp-duration 86400")?;
+    cluster.nodes[0].ask(MESSAGE)?;
+    both_refuse(&from, &from, &to, &[WHY])?;
+    cluster.add(&valkey())?;
+    let (new, master) = (cluster.nodes[3].address(), cluster.nodes[0].id()?);
+    refused(&["add-node", &new, &from, "--replica", "--master-id", &master], WHY);
+
+    let (cluster, from, to) = with_a_key_at(&slotproof(), &redis_8())?;
+    cluster.nodes[0].ask("CONFIG SET stream-idmp-duration 86400")?;
+    let id = cluster.nodes[0].ask(MESSAGE)?;
+    reshard(&from, &to)?;
+    assert_eq!(cluster.nodes[1].ask(MESSAGE)?, id);
+    Ok(())
 }
 
 /// The requests of a check take memory too. With two megabytes free, they must not make a node evict.

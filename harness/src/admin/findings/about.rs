@@ -288,7 +288,7 @@ const KINDS: [About; 36] = [
         kind: Kind::ReplicaLacksWrite,
         name: "replica-lacks-write",
         severity: Severity::Error,
-        meaning: "A replica could not apply a write of its master. It confirms no writes and is not elected.",
+        meaning: "A replica could not apply a write of its master. If it runs Slotproof, it confirms no writes and is not elected.",
         properties: &["L4"],
         hazards: &[],
         remedy: "Stop the clients that send such writes and restart the replica, or use a replica that runs the server of the master",

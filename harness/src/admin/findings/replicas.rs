@@ -93,13 +93,22 @@ pub(crate) fn with_lasting_marks(survey: &Survey) -> Result<Option<Survey>> {
 
 /// Returns a finding if the reading of a replica shows a write that it could not apply.
 pub(crate) fn lacks_write(survey: &Survey, replica: &Member) -> Option<Finding> {
-    let write = replica.reading()?.unapplied_write()?;
-    let master = replica.role().master.map_or("?".into(), |id| called(survey, &id));
-    let text = format!(
-        "The replica {} could not apply a write of its master {master} ({write}). It confirms nothing and \
-         cannot be promoted, so it does not keep the keys of that master",
-        replica.address()
-    );
+    let (reading, id, address) = (replica.reading()?, replica.role().master, replica.address());
+    let master = id.map_or("?".into(), |id| called(survey, &id));
+    let text = match reading.unapplied_write() {
+        Some(write) => format!(
+            "The replica {address} could not apply a write of its master {master} ({write}). It confirms nothing \
+             and cannot be promoted, so it does not keep the keys of that master"
+        ),
+        // Between servers of one kind, the requests of a move cause such errors too.
+        None if survey.member(&id?)?.reading()?.is_slotproof() => format!(
+            "The replica {address} has refused {} of its masters (unexpected_error_replies), so it may lack \
+             writes of {master}. It still confirms writes, and can be elected. If it has taken a dump since the \
+             last such error in its log, send it CONFIG RESETSTAT",
+            counted(reading.discarded_writes()? as usize, "request")
+        ),
+        None => return None,
+    };
     Some(Finding::new(Kind::ReplicaLacksWrite, &[replica.id], text))
 }
 

@@ -90,6 +90,11 @@ impl Reading {
         self.number("slave_repl_offset").filter(|_| self.is_linked_to(master))
     }
 
+    /// Returns how many requests of its masters a server of Redis or Valkey has refused, if there are any.
+    pub(crate) fn discarded_writes(&self) -> Option<u64> {
+        self.number("unexpected_error_replies").filter(|count| *count > 0 && !self.is_slotproof())
+    }
+
     /// Returns the write of its master that a Slotproof replica could not apply.
     pub(crate) fn unapplied_write(&self) -> Option<String> {
         self.sentence("slave_unapplied_write").filter(|write| !write.is_empty())

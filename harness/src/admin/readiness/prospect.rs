@@ -117,6 +117,7 @@ impl Check<'_> {
 
     fn swaps_roles(&mut self, master: &Node, replica: &Node) -> Result<()> {
         self.saves(replica)?;
+        self.applies_writes(replica);
         // A monitor keeps asking the former master.
         self.owner_stays = true;
         self.serves_clients(master, replica, Weight::Obstacle)?;
