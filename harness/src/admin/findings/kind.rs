@@ -116,6 +116,8 @@ pub enum Kind {
     SoleMember,
     /// A master gets from its replica at a start what its files lack.
     Refilled,
+    /// A node evicts keys, and has nearly reached its limit of memory.
+    FullCache,
     /// A node has no append-only file.
     SnapshotsOnly,
     /// Redis and Valkey reply before they write to the append-only file while an fsync is slow.

@@ -1,4 +1,5 @@
-//! Examines what protects a shard if its master fails: a replica, a majority that elects it, and a view.
+//! Examines what protects a shard if its master fails: a replica, a majority that elects it, and a view. It
+//! also notes a cache that evicts keys without any failure.
 
 use std::collections::BTreeSet;
 
@@ -27,6 +28,9 @@ pub(super) fn examine(survey: &Survey, found: &mut Findings) {
         }
         if member.reading().is_some_and(Reading::is_linearizable) {
             note(Kind::HasView, "belongs to a linearizable shard");
+        }
+        if member.reading().is_some_and(Reading::is_full_cache) {
+            note(Kind::FullCache, "is nearly full");
         }
         if has_replica && member.reading().is_some_and(Reading::is_sole_member) {
             note(Kind::SoleMember, "has no member among its replicas");

@@ -156,6 +156,11 @@ impl Exposure {
         several(masters.filter(|n| !n.has(Kind::HasView)))
     }
 
+    /// Whether a node has a finding of this kind.
+    pub(super) fn has(&self, node: NodeId, kind: Kind) -> bool {
+        self.nodes.iter().any(|it| it.id == node && it.has(kind))
+    }
+
     /// Whether any of these shards is linearizable.
     pub(super) fn has_views(&self) -> bool {
         self.concerned().any(|n| n.has(Kind::HasView))

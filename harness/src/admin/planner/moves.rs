@@ -22,9 +22,9 @@ use super::{
     Answer, Evidence, Faults, Limits, Part, Way, doubts, handover, preflight, slots, study, unforwarded,
     unmodified,
 };
-use crate::admin::findings::Findings;
+use crate::admin::findings::{Findings, Kind};
 use crate::admin::manager::{Move, Survey};
-use crate::admin::observe::{Checked, Reading};
+use crate::admin::observe::Checked;
 use crate::admin::{Error, Result, failed, readiness};
 
 /// How the slots of a change move.
@@ -185,9 +185,8 @@ impl<'a> Moves<'a> {
             self.notes.warnings.extend(evicting.iter().map(warning));
         }
         let sources = BTreeSet::from_iter(self.moves.iter().map(|it| it.from));
-        for source in sources
-            .iter()
-            .filter(|id| self.cluster.node(id).is_some_and(|it| it.shows(Reading::is_full_cache)))
+        for source in
+            Vec::from_iter(sources.iter().filter(|id| self.notes.exposure.has(**id, Kind::FullCache)))
         {
             self.notes.evicts = true;
             self.notes.warnings.push(format!(
@@ -214,6 +213,7 @@ impl<'a> Moves<'a> {
         }
         if let (Ok(atomic), Strategy::Auto | Strategy::Atomic) = (&self.atomic, self.wanted) {
             by_way.atomic = unforwarded::check(survey, &self.cluster, self.moves, *atomic)?;
+            by_way.atomic.exposure = self.notes.exposure.clone();
             handover::check(survey, (&self.cluster, &ready), self.moves, limits.faults, &mut by_way.atomic)?;
         }
         self.notes.conditions.extend(self.terms.accepted.waive(&mut ready));

@@ -86,11 +86,6 @@ impl Node {
         self.reading.as_ref()?.field(name)
     }
 
-    /// Whether its reading is known to show something.
-    pub(super) fn shows(&self, fact: fn(&Reading) -> bool) -> bool {
-        self.reading.as_deref().is_some_and(fact)
-    }
-
     /// Reads the state, the jobs and the settings of a member.
     fn read(member: &mut Member) -> Result<Self> {
         let (reading, server) = member.read_setup()?;

@@ -9,8 +9,9 @@ use slotproof_model::migration::MAX_WITNESSES;
 
 use super::job::{Job, named};
 use crate::admin::Result;
+use crate::admin::findings::Kind;
 use crate::admin::manager::{Survey, counted};
-use crate::admin::observe::{Fsync, Reading};
+use crate::admin::observe::Fsync;
 use crate::admin::planner::Faults;
 use crate::admin::planner::harmful;
 use crate::admin::planner::notes::Notes;
@@ -71,7 +72,7 @@ pub(super) fn check(
         risks.ends_of_shards(job);
         risks.restarts(job);
         risks.voters(job);
-        if !job.source[0].shows(Reading::is_linearizable) {
+        if !risks.notes.exposure.has(job.source[0].id, Kind::HasView) {
             risks.elections(job);
         }
     }
