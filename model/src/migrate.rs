@@ -108,11 +108,6 @@ impl Transfer {
         first.chain((0..self.keys).map(Request::Restore)).collect()
     }
 
-    /// How many replies of this attempt are still to be read.
-    pub fn awaited(&self) -> usize {
-        self.preamble() + self.keys - self.read
-    }
-
     /// Takes the next reply: `Ok`, or the text of the target's error without the `-`.
     pub fn on_reply(&mut self, reply: Result<(), &str>) -> AfterReply {
         let position = self.read;
@@ -192,7 +187,6 @@ mod tests {
         let busy = "BUSYKEY Target key name already exists.";
         assert_eq!(t.on_reply(Err(busy)), AfterReply::Nothing);
         assert_eq!(t.on_reply(Err("OOM")), AfterReply::Nothing, "the first error is told, the rest is read");
-        assert_eq!(t.awaited(), 0);
         assert_eq!(t.finish(), Err(format!("ERR Target instance replied with error: {busy}").into()));
     }
 

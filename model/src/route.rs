@@ -358,11 +358,6 @@ impl RouteTable {
         owner != NO_OWNER && (owner == self.me || self.my_master == Some(owner))
     }
 
-    /// Myself.
-    pub fn me(&self) -> &RouteNode {
-        &self.nodes[usize::from(self.me)]
-    }
-
     /// A node by name.
     pub fn node(&self, id: &NodeId) -> Option<&RouteNode> {
         self.nodes.binary_search_by(|n| n.id.cmp(id)).ok().map(|i| &self.nodes[i])

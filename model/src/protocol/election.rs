@@ -90,7 +90,7 @@ impl NodeState {
     }
 
     /// The masters about which this node has voted. Their other replicas get no vote for now.
-    pub fn voted_about(&self) -> impl Iterator<Item = &NodeId> {
+    pub(crate) fn voted_about(&self) -> impl Iterator<Item = &NodeId> {
         self.voted_about.iter()
     }
 

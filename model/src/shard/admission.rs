@@ -176,7 +176,7 @@ impl Saved {
     /// few other nodes. The answers in `heard` add nodes that the file does not know of, and the
     /// address at which peers have seen its name. `turn` counts how often no node has answered, so that
     /// all are asked in the end.
-    pub fn witnesses(&self, rules: &Rules, heard: &[Witness<'_>], turn: usize) -> Vec<Address> {
+    pub(crate) fn witnesses(&self, rules: &Rules, heard: &[Witness<'_>], turn: usize) -> Vec<Address> {
         let Some(me) = self.node(&self.me).filter(|_| rules.start_asks_peers) else { return Vec::new() };
         let head = me.master.unwrap_or(me.id);
         let is_near = |n: &&SavedNode| n.id == head || n.master.is_some_and(|id| id == head || id == me.id);

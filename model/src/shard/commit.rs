@@ -262,7 +262,7 @@ impl LeastReplicas {
     }
 
     /// Whether writes need any replica.
-    pub fn is_required(self) -> bool {
+    pub(crate) fn is_required(self) -> bool {
         self.count > 0 && self.max_lag_s > 0
     }
 

@@ -152,7 +152,7 @@ impl Lineage {
 
     /// Returns the offset after the last write of a master that this server has, if its stream has `offset`.
     /// Later bytes of the stream have changed no data.
-    pub fn last_write(&self, offset: u64) -> u64 {
+    pub(crate) fn last_write(&self, offset: u64) -> u64 {
         // The writes of a transaction count when it is complete.
         self.last_write.min(offset)
     }

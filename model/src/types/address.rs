@@ -26,7 +26,7 @@ impl Address {
     }
 
     /// Returns the plain port and the port for TLS. Each is 0 if the node has none.
-    pub fn ports(&self, tls_cluster: bool) -> (u16, u16) {
+    pub(crate) fn ports(&self, tls_cluster: bool) -> (u16, u16) {
         if tls_cluster { (self.pport, self.port) } else { (self.port, self.pport) }
     }
 
@@ -64,7 +64,7 @@ pub struct Flags(pub u16);
 
 impl Flags {
     /// No flag.
-    pub const NONE: Self = Self(0);
+    pub(crate) const NONE: Self = Self(0);
     /// A master.
     pub const MASTER: Self = Self(1);
     /// A replica.

@@ -78,7 +78,7 @@ impl NodeState {
     }
 
     /// Whether the copy of this node is a member of the latest view that it knows.
-    pub fn is_member(&self) -> bool {
+    pub(crate) fn is_member(&self) -> bool {
         self.shard_view().is_some_and(|view| view.members().any(|member| member == self.own_copy()))
     }
 

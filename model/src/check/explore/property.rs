@@ -15,7 +15,7 @@ pub struct Property<M: Model> {
     pub(super) name: String,
     pub(crate) test: Test<M>,
     /// For a property of steps: the bits of [`super::Successor::suspect`] that it has to judge.
-    pub(crate) judges: u8,
+    pub judges: u8,
     pub(crate) is_harmless: bool,
     pub(super) reads_second_part: bool,
     /// For a property of states that holds if it holds at each node: the test at one node.

@@ -55,7 +55,7 @@ impl Handover {
     }
 
     /// The outcome for which this node has voted last, while the hand-over is undecided.
-    pub fn accepted(&self) -> Option<Outcome> {
+    pub(crate) fn accepted(&self) -> Option<Outcome> {
         self.accepted.map(|(_, outcome)| outcome)
     }
 

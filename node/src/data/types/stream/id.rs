@@ -12,9 +12,9 @@ pub struct StreamId {
 
 impl StreamId {
     /// The lowest id. No entry has it.
-    pub const MIN: Self = Self { ms: 0, seq: 0 };
+    pub(crate) const MIN: Self = Self { ms: 0, seq: 0 };
     /// The highest id.
-    pub const MAX: Self = Self { ms: u64::MAX, seq: u64::MAX };
+    pub(crate) const MAX: Self = Self { ms: u64::MAX, seq: u64::MAX };
 
     /// Returns the id that follows this one.
     pub(crate) fn successor(self) -> Option<Self> {
