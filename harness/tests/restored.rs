@@ -286,6 +286,8 @@ fn an_operator_may_prefer_the_backup() -> io::Result<()> {
     cluster.nodes[replica].restart()?;
     wait_for_replica(&cluster, replica)?;
     crate::support::in_doubt(&["fix", &entry, "--yes"], "kept-writes")?;
+    let plan = run(&tool().to_string_lossy(), &["plan", "fix", &entry], "", LIMIT)?;
+    assert!(plan.status.code() == Some(3) && plan.stdout.contains("kept-writes"), "{}", plan.text());
     let audit = run(&tool().to_string_lossy(), &["audit", &entry], "", LIMIT)?;
     assert!(audit.status.code() == Some(1) && audit.stdout.contains("before-sync"), "{}", audit.text());
     std::fs::remove_file(kept)?;

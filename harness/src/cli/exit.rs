@@ -62,7 +62,7 @@ pub(super) const PLAN_FIX: Statuses = &[
     (Success, "the cluster needs no repair, or --yes has repaired it"),
     (Failure, "the cluster needs a repair, and nothing was sent"),
     (Mistake, "wrong arguments, a node does not answer, or the repair could not be planned or finished"),
-    (InDoubt, "--yes has repaired the cluster, but data may be missing, or a check could not be made"),
+    (InDoubt, "no repair is left, but data may be missing, or --yes could not make a check"),
 ];
 
 pub(super) const CLUSTER: Statuses = &[
@@ -143,7 +143,10 @@ pub(super) const BENCH: Statuses =
     &[(Success, "all was measured"), (Failure, "a measurement could not be made"), WRONG_ARGUMENTS];
 
 pub(super) const NODE: Statuses = &[
-    (Success, "the server was shut down"),
+    (
+        Success,
+        "the server was shut down, or has gone into the background with daemonize yes. Only its log then says whether it has started",
+    ),
     (Failure, "a mistake in the configuration, or the server could not start"),
 ];
 

@@ -363,7 +363,11 @@ fn fix(
         out::line(&repair);
         last.iter().for_each(out::line);
     }
-    Ok(if repair.is_healthy() { Exit::Success } else { Exit::Failure })
+    Ok(match repair.is_healthy() {
+        true if repair.is_in_doubt() => Exit::InDoubt,
+        true => Exit::Success,
+        false => Exit::Failure,
+    })
 }
 
 fn write_worlds(dir: &std::path::Path, answer: &Answer) -> Result<()> {

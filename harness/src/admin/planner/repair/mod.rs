@@ -102,6 +102,11 @@ impl Repair {
             && !self.findings.iter().any(|it| self.demand.is_missed_by(it))
     }
 
+    /// Whether the audit has found a sign of missing writes, which no repair removes.
+    pub fn is_in_doubt(&self) -> bool {
+        self.findings.iter().any(|it| matches!(it.reported, Kind::KeptWrites | Kind::UnconfirmedMigration))
+    }
+
     /// Whether a repair was found for everything.
     pub fn is_whole(&self) -> bool {
         self.hidden_keys.is_empty()
