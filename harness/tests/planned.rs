@@ -355,7 +355,8 @@ fn misplaced_keys_are_brought_home_before_their_slot_moves() -> io::Result<()> {
     refused(&[&["reshard", &entry, "--yes"], &moves[..]].concat(), why);
     let out = plan(&[&[&entry, "reshard"], &moves[..]].concat())?;
     assert!(out.status.code() == Some(2) && out.text().contains(why), "{}", out.text());
-    says(&plan(&[&entry, "fix", "--yes"])?, &["add --accept-misplaced"]);
+    let out = plan(&[&entry, "fix", "--yes"])?;
+    assert!(out.status.code() == Some(2) && out.stderr.contains("add --accept-misplaced"), "{}", out.text());
     plan(&[&entry, "fix", "--yes", "--accept-misplaced"])?.success()?;
     assert_eq!(cluster.nodes[0].ask(&format!("EXISTS {}", keys.join(" ")))?, Value::Int(2));
     Ok(())

@@ -111,10 +111,15 @@ pub(super) fn deletions_during_an_introduction(program: Program) -> io::Result<(
 }
 
 pub(super) fn expiry_before_an_introduction(program: Program) -> io::Result<()> {
+    let is_slotproof = matches!(program, Program::Slotproof(..));
     let mut site = with_doomed_key(program)?;
     let (key, keys) = (key_of(0, 1), site.cluster.nodes[0].ask("DBSIZE")?);
     let expire = format!("*3\r\n$9\r\nPEXPIREAT\r\n${}\r\n{key}\r\n$1\r\n1\r\n", key.len());
     moved(&mut site, |site| [0, 3].into_iter().try_for_each(|n| append(&site.cluster.nodes[n], &expire)))?;
+    if is_slotproof {
+        // It has not written these files, so it would wait for its replica, and delete nothing meanwhile.
+        site.cluster.nodes[FIRST_MASTER].ask("CONFIG SET cluster-start-asks-peers no")?;
+    }
     site.cluster.wait("the key has expired", |c| Ok(c.nodes[FIRST_MASTER].ask("DBSIZE")? != keys))?;
     site.is_healed_by("cluster fix ALL --yes")
 }
