@@ -4,13 +4,14 @@ use slotproof_model::key_slot;
 use slotproof_model::migrate::SourceClaim;
 
 use super::field_expiry::propagate_expiry;
+use super::streams::producers;
 use super::{Spec, text};
 use crate::config::key;
 use crate::data::{EventKind, Expiry, Hash, Typed, Value};
 use crate::engine::{Call, Flag};
 use crate::observe::Level;
 use crate::rdb::{
-    dump as payload_of, dump_without_expiry, has_later_version, lacking_type, restore_within,
+    dump as payload_of, dump_without_expiry, has_later_version, has_producers, lacking_type, restore_within,
     with_right_checksum,
 };
 use crate::resp::parse_i64;
@@ -115,6 +116,11 @@ fn restore(call: &mut Call<'_>) {
             });
         }
     };
+    let has_producers = has_producers((&value).into());
+    if has_producers && producers::all_replicas_follow(call).is_err() {
+        return call.reply.error(producers::OTHER_REPLICA);
+    }
+    let db = call.data.db();
     let expiry = match ttl {
         0 => Expiry::Never,
         ttl if absolute => Expiry::At(ttl),
@@ -128,6 +134,9 @@ fn restore(call: &mut Call<'_>) {
             }
         }
         _ => {
+            if has_producers {
+                producers::keep_from_other_servers(call);
+            }
             let is_rewritten = propagate_for_all_servers(call, &value, expiry);
             let db = call.data.db();
             let is_new = !(replace && db.delete_replaced(&args[1], now));
@@ -154,7 +163,7 @@ fn restore(call: &mut Call<'_>) {
 }
 
 /// Propagates a restored value whose payload a replica of Redis or Valkey may not read. It gets a payload
-/// of Redis 7.0, and the expiry of a field gets a request of its own. Returns false if nothing is propagated.
+/// of Redis 7.0 unless it has idempotent producers, and the expiry of a field gets a request of its own. Returns false if nothing is propagated.
 fn propagate_for_all_servers(call: &mut Call<'_>, value: &Value, expiry: Expiry) -> bool {
     let args = call.args;
     let hash = Hash::of(value.into()).filter(|hash| hash.next_expiry().is_some());

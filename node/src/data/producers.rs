@@ -35,17 +35,18 @@ impl Keyspace {
     }
 
     /// Forgets the expired messages of some streams. `usual` is the window that a plain stream gets
-    /// with its first producer.
-    pub(crate) fn expire_messages_cycle(&mut self, now: i64, usual: Window) {
+    /// with its first producer. Returns whether it has found much to do, so that another call should follow.
+    pub(crate) fn expire_messages_cycle(&mut self, now: i64, usual: Window) -> bool {
         let WithProducers { keys, cursor } = &mut self.with_producers;
         let start = cursor.take().map_or(Bound::Unbounded, Bound::Excluded);
         let next = Vec::from_iter(keys.range((start, Bound::Unbounded)).take(STREAMS_AT_ONCE).cloned());
         *cursor = next.get(STREAMS_AT_ONCE - 1).cloned();
         let is_needless = |it: &Producers| it.is_blank() && it.window() == usual;
+        let mut idle = STREAMS_AT_ONCE - next.len();
         for key in next {
             match self.producers(&key).map(|it| it.has_expired(now) || is_needless(it)) {
                 None => drop(self.with_producers.keys.remove(&key)),
-                Some(false) => {}
+                Some(false) => idle += 1,
                 Some(true) => {
                     let Some(stream) = self.unused_stream(&key) else { continue };
                     stream.producers.iter_mut().for_each(|it| it.forget_expired(now));
@@ -53,6 +54,7 @@ impl Keyspace {
                 }
             }
         }
+        idle <= STREAMS_AT_ONCE * 3 / 4
     }
 
     /// Returns a stream for a change that does not count as a use or a write.
@@ -61,5 +63,18 @@ impl Keyspace {
         let at = self.slots.get(slot.index())?.find(hash, key)?;
         self.preserve_value(slot, Some(at));
         self.open(slot, at)?.typed_mut()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_cycle_goes_on_while_it_finds_deleted_streams() {
+        let mut db = Keyspace::new();
+        (0..10 * STREAMS_AT_ONCE).for_each(|n| db.note_producers(n.to_string().as_bytes()));
+        while db.expire_messages_cycle(0, Window::default()) {}
+        assert!(db.with_producers.keys.is_empty());
     }
 }

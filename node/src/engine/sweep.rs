@@ -67,7 +67,6 @@ impl Server<'_> {
         let (last, ahead) = self.data.dbs.split_at_mut(first);
         let window = self.control.config.idempotence_window();
         for db in ahead.iter_mut().chain(last) {
-            db.expire_messages_cycle(now, window);
             while !is_cut && db.expire_cycle(now, BETWEEN_LOOKS) == BETWEEN_LOOKS {
                 is_cut = begun.elapsed() > most;
             }
@@ -77,6 +76,9 @@ impl Server<'_> {
                 if is_cut {
                     break;
                 }
+            }
+            while db.expire_messages_cycle(now, window) && !is_cut {
+                is_cut = begun.elapsed() > most;
             }
         }
         self.control.stats.expiring += begun.elapsed();

@@ -170,7 +170,8 @@ pub(crate) fn has_expiring_fields(value: ValueRef<'_>) -> bool {
     Hash::of(value).is_some_and(|hash| hash.next_expiry().is_some())
 }
 
-fn has_producers(value: ValueRef<'_>) -> bool {
+/// Returns whether a value is a stream with idempotent producers.
+pub(crate) fn has_producers(value: ValueRef<'_>) -> bool {
     matches!(value, ValueRef::Stream(stream) if stream.producers().is_some())
 }
 

@@ -220,6 +220,10 @@ pub(super) async fn receive_dump(
     with_master(shared, |master| master.dump_size = size);
 
     let mut source = Source { wire, end, read: 0, file: None, keepalive_sent: Instant::now() };
+    while shared.borrow().control.is_saving_aside() {
+        source.send_keepalive();
+        sleep(LOOK).await;
+    }
     let mut collected = None;
     if !at_once {
         let (file, reader, checked) = collect(shared, &mut source).await.map_err(failed)?;
@@ -300,10 +304,6 @@ async fn outlast(shared: &Shared, lasts: fn(&Control) -> bool) {
 
 /// Saves the old data in a file of its own, if it may have writes that the dump lacks.
 async fn keep_lost_writes(shared: &Shared, source: &mut Source<'_>, dump: &RdbLoad) -> Result<(), String> {
-    while shared.borrow().control.saves.running.as_ref().is_some_and(|save| save.is_aside) {
-        source.send_keepalive();
-        sleep(LOOK).await;
-    }
     let Some(earlier) = with_server(shared, |server| server.before_dump(dump.start.as_ref())) else {
         return Ok(());
     };

@@ -41,6 +41,12 @@ pub(crate) async fn finish_shutdown(shared: &Shared) -> bool {
         tokio::time::sleep(LOOK).await;
     }
     let_replies_leave(shared).await;
+    // That save may have the only copy of some keys.
+    while shared.borrow().control.is_saving_aside()
+        && shared.borrow().control.shutdown.is_some_and(|it| !it.force)
+    {
+        tokio::time::sleep(LOOK).await;
+    }
     let number = {
         let mut engine = shared.borrow_mut();
         let mut server = engine.server();

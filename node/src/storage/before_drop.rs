@@ -23,6 +23,11 @@ impl Server<'_> {
     }
 
     fn begin_to_keep_writes(&mut self) -> Option<()> {
+        // An earlier such save has the only copy of the keys that were dropped, and the final save of a
+        // shutdown has all keys. A new save would cancel them.
+        if self.control.is_saving_aside() || self.control.stopping {
+            return None;
+        }
         let (shared, name) = (self.control.this.upgrade()?, self.control.kept_writes_name());
         self.forget_save();
         let number = self.begin_save_as(Some((&name, Fate::KeepLatest)), Vec::new(), false)?;
@@ -41,6 +46,11 @@ impl Server<'_> {
 }
 
 impl crate::engine::Control {
+    /// Whether a save of writes that the shard may lack is under way. Nothing may cancel it.
+    pub(crate) fn is_saving_aside(&self) -> bool {
+        self.saves.running.as_ref().is_some_and(|save| save.is_aside)
+    }
+
     /// Whether no client has written since [`Server::saving_before`] began a save.
     pub(crate) fn has_saved_own_writes(&self) -> bool {
         let lineage = &self.replication.lineage;

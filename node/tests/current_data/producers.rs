@@ -154,6 +154,11 @@ fn a_master_takes_no_message_that_its_replica_would_discard() {
         assert!(client.run(request).ends_with("need all replicas of this master to run Slotproof"));
     }
     assert_eq!(client.run("XLEN x"), ":1");
+
+    let source = start(&[]);
+    create(&mut source.client());
+    let restored = client.run_args(&[b"RESTORE", b"y", b"0", &dump(&mut source.client(), "x")]);
+    assert!(restored.ends_with("need all replicas of this master to run Slotproof"), "{restored}");
 }
 
 /// The backlog of a promoted replica has the requests of its former master.

@@ -121,3 +121,19 @@ fn a_stream_with_idempotent_producers_does_not_leave_for_valkey() {
         assert_eq!(ours.run(request), id);
     }
 }
+
+#[test]
+#[ignore = "needs Valkey 9.1 in SLOTPROOF_VALKEY"]
+fn a_target_with_a_replica_of_valkey_takes_no_idempotent_producers() {
+    for request in MESSAGES {
+        let (source, target) = pair(Node::start("--stream-idmp-duration 86400"), Node::start(""));
+        let replica = Node::valkey("");
+        replica.follow(&target, &source);
+        write_large_stream(&source);
+        let id = source.run(request);
+        source.migrate(&target);
+        target.fails("need all replicas of this master to run Slotproof");
+        source.fails("");
+        assert_eq!(source.run(request), id);
+    }
+}

@@ -5,7 +5,7 @@ mod entries;
 mod groups;
 mod ids;
 mod info;
-mod producers;
+pub(super) mod producers;
 mod read;
 mod references;
 

@@ -18,7 +18,7 @@ use crate::engine::Call;
 use crate::resp::Args;
 
 const NO_KEY: &str = "no such key";
-const OTHER_REPLICA: &str =
+pub(in crate::commands) const OTHER_REPLICA: &str =
     "idempotent producers (IDMP, IDMPAUTO) need all replicas of this master to run Slotproof";
 
 /// The option IDMP or IDMPAUTO, as the positions of its words.
@@ -102,7 +102,7 @@ impl Message<'_> {
         let window = producers.window();
         call.data.db().note_producers(self.key);
         // The XADD of a master of Redis is passed on as it came.
-        if !call.session().repeats {
+        if is_new_write(call) {
             keep_from_other_servers(call);
         }
         // A replica may have another usual window, or may still have the stream's last one.
@@ -120,15 +120,21 @@ impl Message<'_> {
     }
 }
 
-fn all_replicas_follow(call: &Call<'_>) -> Outcome {
-    (call.session().repeats || call.control.replicas_take_blocks())
+/// Whether the running request is a new write of this shard: that of a client, or of an import.
+fn is_new_write(call: &Call<'_>) -> bool {
+    !call.session().repeats || call.session().inflow.is_some()
+}
+
+/// Fails if the request would give producers to a replica of another server.
+pub(in crate::commands) fn all_replicas_follow(call: &Call<'_>) -> Outcome {
+    (!is_new_write(call) || call.control.replicas_take_blocks())
         .then_some(())
         .ok_or_else(|| OTHER_REPLICA.into())
 }
 
 /// Makes a replica of another server take a dump if it comes later. It refuses that if it has no producers.
-fn keep_from_other_servers(call: &mut Call<'_>) {
-    if !call.session().repeats || call.control.replication.is_master_client(call.client) {
+pub(in crate::commands) fn keep_from_other_servers(call: &mut Call<'_>) {
+    if is_new_write(call) || call.control.replication.is_master_client(call.client) {
         call.control.replication.expect_block();
     }
 }
@@ -142,6 +148,7 @@ fn propagate_window(call: &mut Call<'_>, key: &[u8], window: Window) {
 /// Runs `XIDMPRECORD key producer message id`.
 pub(super) fn xidmprecord(call: &mut Call<'_>) -> Outcome {
     only_for_masters(call)?;
+    all_replicas_follow(call)?;
     let args = call.args;
     let message = Message { key: &args[1], producer: &args[2], name: args[3].into() };
     // A master names any other window before, even if this node has forgotten the default one meanwhile.
