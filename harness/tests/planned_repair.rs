@@ -527,6 +527,28 @@ fn a_planned_repair_gives_a_slot_an_owner() -> io::Result<()> {
     expect(out.status.success() && lost == 0, &out, lost)
 }
 
+/// The plan shows only the introduction, and has not seen the slot.
+#[test]
+#[ignore = "slow"]
+fn a_planned_repair_evicts_nothing_after_an_introduction() -> io::Result<()> {
+    let (mut cluster, mut written) = (formed(&slotproof(), Start::Masters)?, Written::new());
+    (0..6).try_for_each(|n| write(&cluster.nodes[0], n, "old", &mut written))?;
+    go_on(&mut cluster, "import", &mut written)?;
+    let (owner, mut holder) = (&cluster.nodes[0], cluster.nodes[1].connect()?);
+    holder.ask(&["ASKING"])?;
+    holder.ask(&["SETRANGE", &KEYS[6], "20000000", "x"])?;
+    let info = owner.ask("INFO memory")?.text().unwrap_or_default();
+    let used = info.lines().find_map(|line| line.strip_prefix("used_memory:")?.parse::<u64>().ok());
+    let limit = used.expect("a number") + 5_000_000;
+    owner.ask(&format!("CONFIG SET maxmemory {limit} maxmemory-policy allkeys-lru"))?;
+    cluster.nodes[1].ask(&format!("CLUSTER FORGET {}", cluster.nodes[2].id()?))?;
+    let out = plan_fix(&owner.address())?;
+    assert!(out.status.code() == Some(2) && out.stderr.contains("would evict keys"), "{}", out.text());
+    assert!(out.stdout.contains("cluster meet"), "{}", out.text());
+    assert_eq!(owner.ask("DBSIZE")?, Value::Int(6));
+    Ok(())
+}
+
 /// Returns a cluster in which one of six keys has moved, and the address of its source.
 fn half_moved() -> io::Result<(Cluster, String)> {
     let (mut cluster, mut written) = (formed(&slotproof(), Start::Masters)?, Written::new());

@@ -324,7 +324,10 @@ fn fix(
     // Such an option could make `fix` do the opposite of the planned commands, so it does not run then.
     if yes && given.is_empty() {
         match repair {
-            Ok(repair) if !repair.is_healthy() => out::line(repair),
+            Ok(repair) if !repair.is_healthy() => {
+                out::line(&repair);
+                repair.destroys_nothing()?;
+            }
             // Nothing can be planned before `fix` has let such a node in.
             Err(Error::StaysOut(..)) if !others.is_empty() => {}
             planned => drop(planned?),

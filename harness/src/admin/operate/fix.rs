@@ -32,7 +32,7 @@ use crate::admin::audit::check::{report, report_hidden, report_misplaced};
 use crate::admin::client::Access;
 use crate::admin::findings::replicas::{stale_marks, stale_slots, with_lasting_marks};
 use crate::admin::findings::{Findings, Kind, wait_for_agreement};
-use crate::admin::manager::jobs::{Job, Jobs};
+use crate::admin::manager::jobs::{Job, Jobs, none_under_way};
 use crate::admin::manager::outside;
 use crate::admin::manager::{
     Console, JOINING, Permit, Survey, copies, introduce, left_unfinished, moved, not_explored, within,
@@ -105,6 +105,9 @@ pub fn fix(
         {
             (survey, found) = look_again(&survey)?;
         }
+        if options.is_planned {
+            none_under_way(&mut survey)?;
+        }
         let (jobs, has_cancelled) = found_jobs::cancel(console, &mut survey, how.yes, options.take_back)?;
         if has_cancelled {
             (survey, found) = look_again(&survey)?;
@@ -119,7 +122,9 @@ pub fn fix(
             return Ok("No slot needs a repair. The jobs that are under way go on.".into());
         }
         run.require(Goal::InOrder);
-        repair(console, survey, &jobs, options, how)?;
+        let mut slots = SlotRepairs::new(how, options);
+        let repaired = repair(console, survey, &jobs, &mut slots);
+        with_doubts(repaired, &slots.doubts)?;
         healing.finish(console, run)
     })
 }
@@ -129,9 +134,9 @@ fn repair(
     console: &mut dyn Console,
     mut survey: Survey,
     jobs: &Jobs,
-    options: &FixOptions,
-    how: &MoveOptions,
+    slots: &mut SlotRepairs<'_>,
 ) -> Result<()> {
+    let (options, how) = (slots.options, slots.how);
     let mut found = with_hidden(&mut survey)?;
     survey.last_databases()?;
     report(console, &survey, &found, options.search_multiple_owners);
@@ -162,7 +167,6 @@ fn repair(
         not_explored(console, "opening each slot for a moment, to find hidden keys");
     }
     copies::none_ahead_of_repair(&survey)?;
-    let mut slots = SlotRepairs::new(how, options);
     if !unexplained.is_empty() {
         slots.several_owners(console, &mut survey, &unexplained)?;
         found = after_repair(&mut survey)?;
@@ -195,7 +199,7 @@ fn repair(
     }
     let strays = report_misplaced(console, &mut survey)?;
     if !strays.is_empty() {
-        bring_home(console, &mut survey, &mut slots, &strays)?;
+        bring_home(console, &mut survey, slots, &strays)?;
         resume_journals(console, &survey, true, &mut slots.doubts)?;
         found = after_repair(&mut survey)?;
     }
@@ -210,15 +214,15 @@ fn repair(
     slots.doubts.extend(read_back(console, &survey, options.restore_kept)?);
     // With all addresses, the roles come next, and the audit reports a node that is still missing.
     if options.with_unreachable_masters || options.is_planned || !options.other_nodes.is_empty() {
-        return with_doubts(Ok(()), &slots.doubts);
+        return Ok(());
     }
-    survey.all_answer().or_else(|e| with_doubts(Err(e), &slots.doubts))?;
+    survey.all_answer()?;
     match jobs.all.iter().find(|job| job.is_stuck()) {
         Some(job) => Err(failed(format!(
             "the {}. A replica forgets the job at a full synchronisation",
             job.sentence(&survey)
         ))),
-        None => with_doubts(Ok(()), &slots.doubts),
+        None => Ok(()),
     }
 }
 

@@ -49,6 +49,7 @@ pub(super) fn bring_home(
     let (mut left, count) = (BTreeMap::new(), moves.len());
     for (done, it) in moves.values().enumerate() {
         let (repair, mut gathered) = (slots.checked(console, it.slot, it.to)?, Gathered::default());
+        slots.has_room(console, survey, it.slot)?;
         let work = (it, &*repair, Transport::Migrate);
         let ended = slots.execute(console, survey, &mut operator, work, &mut gathered, (done, count));
         // The slot was not open before, so it is closed again also if keys stay behind.

@@ -9,7 +9,6 @@ use slotproof_model::{NodeId, SlotSet};
 
 use super::FixOptions;
 use super::halfway::Halfway;
-use super::kept::with_doubts;
 use super::misplaced::left;
 use super::moves::{operator, show_warnings};
 use super::told::{step, stopped};
@@ -19,7 +18,7 @@ use crate::admin::manager::{
     AGREEMENT, Console, Move, Survey, accepted, forgotten, masterless, not_explored, ranges_text, set_of,
     within,
 };
-use crate::admin::planner::{CheckedRepair, MoveOptions, PlanFirst, Repairer};
+use crate::admin::planner::{CheckedRepair, MoveOptions, PlanFirst, Repairer, evicts_nothing, not_sent};
 use crate::admin::reshard::{Gathered, MoveStep, Operator, Transport};
 use crate::admin::resp::info_field;
 use crate::admin::{Result, failed};
@@ -60,9 +59,7 @@ impl<'a> SlotRepairs<'a> {
     ) -> Result<Rc<CheckedRepair>> {
         let (repair, is_new) = self.repairer.check(slot, owner);
         if self.options.is_planned && !repair.destroys_nothing() {
-            return Err(failed(format!(
-                "{repair}\nIt was not sent. slotproof cluster fix sends it nevertheless"
-            )));
+            return Err(not_sent(repair));
         }
         if is_new {
             console.event(&repair.as_ref().into());
@@ -71,6 +68,19 @@ impl<'a> SlotRepairs<'a> {
             }
         }
         Ok(repair)
+    }
+
+    /// Repeats the plan's check for evictions, which has not seen a slot if another repair came first.
+    pub(super) fn has_room(
+        &mut self,
+        console: &mut dyn Console,
+        survey: &mut Survey,
+        slot: u16,
+    ) -> Result<()> {
+        let Some(owner) = self.repairer.owner(survey, slot).filter(|_| self.options.is_planned) else {
+            return Ok(());
+        };
+        evicts_nothing(survey, &self.checked(console, slot, owner)?.steps, &set_of([slot]))
     }
 
     /// Repairs slots with several owners: one of them gets all keys, and remains the only owner.
@@ -84,6 +94,7 @@ impl<'a> SlotRepairs<'a> {
         let mut operator = self.look(survey, keys)?;
         for (done, slot) in slots.iter().enumerate() {
             console.step(format_args!("Fixing multiple owners for slot {slot}..."));
+            self.has_room(console, survey, *slot)?;
             self.gather(console, survey, &mut operator, *slot, (done, slots.len()))?;
         }
         Ok(())
@@ -162,7 +173,10 @@ impl<'a> SlotRepairs<'a> {
         // A master moves no keys while it considers the cluster down because of any slot.
         let mut was_told = self.closed_views(console, survey, &mut operator)?;
         let owned = Vec::from_iter(open.iter().filter(|it| !it.owners.is_empty()).map(|it| it.slot));
-        for ((trouble, _), slots) in self.repairer.assign(survey, &owned)? {
+        for ((trouble, owner), slots) in self.repairer.assign(survey, &owned)? {
+            if self.options.is_planned {
+                self.checked(console, slots[0], owner)?;
+            }
             let corrections = trouble.corrections(&self.repairer.masters);
             was_told |=
                 tell(console, survey, &mut operator, &set_of(slots), split_at_recovery(&corrections).0)?;
@@ -191,7 +205,7 @@ impl<'a> SlotRepairs<'a> {
                     );
                     show_warnings(console, &mut operator);
                     self.doubts.extend(operator.take_doubts());
-                    ended.or_else(|e| with_doubts(Err(e), &self.doubts))?;
+                    ended?;
                     continue;
                 }
                 // Its keys are misplaced keys then, about which a later step asks.
@@ -207,6 +221,7 @@ impl<'a> SlotRepairs<'a> {
             if let Some((source, why)) = closed_at {
                 console.say(format_args!("Closing slot {slot} at {}: {why}.", survey.called(&source)));
             }
+            self.has_room(console, survey, slot)?;
             self.gather(console, survey, &mut operator, slot, (done, all))?;
         }
         Ok(())

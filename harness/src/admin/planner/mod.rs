@@ -82,7 +82,7 @@ use moves::Moves;
 pub use options::{MoveOptions, PlanFirst};
 use part::{Part, Way};
 pub use reads::{ReadCheck, ReadOutcome, Reads};
-pub(crate) use repair::{CheckedRepair, Repairer};
+pub(crate) use repair::{CheckedRepair, Repairer, evicts_nothing, not_sent};
 pub use repair::{Repair, Treatment, plan_repair};
 pub use replace::report_replacement;
 pub use report::Report;

@@ -26,7 +26,7 @@ use crate::admin::manager::shell::quote;
 use crate::admin::manager::{self, Survey, counted, set_of};
 use crate::admin::readiness::Receiver;
 use crate::admin::reshard::Kept;
-use crate::admin::{Result, failed};
+use crate::admin::{Error, Result, failed};
 pub(crate) use repairer::{CheckedRepair, Repairer};
 use search::{Found, NEEDED};
 use shell::{ShellScript, redis_cli};
@@ -105,6 +105,15 @@ impl Repair {
     /// Whether the audit has found a sign of missing writes, which no repair removes.
     pub fn is_in_doubt(&self) -> bool {
         self.findings.iter().any(|it| matches!(it.reported, Kind::KeptWrites | Kind::UnconfirmedMigration))
+    }
+
+    /// Fails if the steps for some slots were not explored, or can destroy a key.
+    ///
+    /// # Errors
+    /// With the verdict of these steps.
+    pub fn destroys_nothing(&self) -> Result<()> {
+        let doubtful = self.treatments.iter().find(|it| !it.destroys_nothing);
+        doubtful.and_then(|it| it.caveat.as_ref()).map_or(Ok(()), |verdict| Err(not_sent(verdict)))
     }
 
     /// Whether a repair was found for everything.
@@ -251,7 +260,8 @@ fn treatments(survey: &mut Survey, limits: &Limits) -> Result<Vec<Treatment>> {
             evidence: checked.proof().map(|_| NEEDED),
             conditions,
             may_stop,
-            may_revive: trouble.has_misplaced_keys(),
+            may_revive: trouble.has_misplaced_keys()
+                && checked.steps.iter().any(|step| step.keys().is_some()),
             caveat: checked.proof().is_none().then(|| checked.to_string()),
             destroys_nothing: checked.destroys_nothing(),
             assigns: trouble.owners.is_empty(),
@@ -261,8 +271,13 @@ fn treatments(survey: &mut Survey, limits: &Limits) -> Result<Vec<Treatment>> {
     Ok(all)
 }
 
+/// Returns the error of `plan fix --yes` for steps with this verdict.
+pub(crate) fn not_sent(verdict: impl fmt::Display) -> Error {
+    failed(format!("{verdict}\nIt was not sent. slotproof cluster fix sends it nevertheless"))
+}
+
 /// Returns an error if a master would evict keys during these steps. No world has a limit of memory.
-fn evicts_nothing(survey: &mut Survey, steps: &[Step], slots: &SlotSet) -> Result<()> {
+pub(crate) fn evicts_nothing(survey: &mut Survey, steps: &[Step], slots: &SlotSet) -> Result<()> {
     let numbers = Vec::from_iter(slots.iter().map(u16::from));
     for (from, to) in steps.iter().filter_map(Step::keys) {
         if let Some(receiver) = Receiver::read(survey.peer(&to)?, &numbers)?
@@ -373,7 +388,7 @@ impl fmt::Display for Repair {
             if t.may_stop {
                 write!(
                     f,
-                    "\n    If a client writes one of these keys meanwhile, both values stay, and MIGRATE says BUSYKEY."
+                    "\n    If a client writes one of these keys meanwhile, both values stay, and MIGRATE says BUSYKEY. The script then stops, and only cluster fix brings the remaining keys home."
                 )?;
             }
         }

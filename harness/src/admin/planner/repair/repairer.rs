@@ -40,7 +40,10 @@ pub(crate) struct CheckedRepair {
 #[derive(Debug)]
 enum Verdict {
     Safe(Found),
-    Harmful(Harm),
+    /// Holds the worst harm that was found, and whether a whole search has shown that no key is destroyed.
+    Harmful(Harm, bool),
+    /// The steps only close the slot at a former source, which no world can say.
+    OnlyCloses,
     /// Holds the reason.
     NotExplored(String),
 }
@@ -156,9 +159,7 @@ impl Repairer {
         let left = self.time.saturating_sub(self.spent);
         let snapshot = match (&self.snapshot, trouble.diagnosis()) {
             _ if left.is_zero() => return not_explored("the time limit was reached"),
-            (_, Diagnosis::StaleSource(_)) => {
-                return not_explored("in a world only an owner migrates a slot");
-            }
+            (_, Diagnosis::StaleSource(_)) => return (None, Verdict::OnlyCloses),
             (Err(why), _) => return not_explored(&why.to_string()),
             (Ok(snapshot), _) => snapshot,
         };
@@ -179,10 +180,18 @@ impl Repairer {
             Err(_) => return not_explored("no world can start from this state"),
         };
         let keep = laboratory.left().saturating_sub(self.time / SEARCH_SHARE);
-        match patient.search(&mut laboratory, keep) {
-            Ok(Some(found)) => (Some(found.steps.clone()), Verdict::Safe(found)),
-            _ => (None, Verdict::Harmful(harm)),
+        if let Ok(Some(found)) = patient.search(&mut laboratory, keep) {
+            return (Some(found.steps.clone()), Verdict::Safe(found));
         }
+        // The first search has ended at the first harm, which need not be the worst.
+        let (steps, is_loss) = ((usual.to_vec(), attempt), |harm, _| harm >= Harm::KeyLost);
+        let worse = (harm < Harm::KeyLost)
+            .then(|| patient.explore_beyond(&mut laboratory, self.time / USUAL_SHARE, steps, is_loss));
+        let verdict = match worse {
+            Some(Ok(Explored::Harms(finding))) => Verdict::Harmful(finding.harm, false),
+            other => Verdict::Harmful(harm, matches!(other, Some(Ok(Explored::Heals(_))))),
+        };
+        (None, verdict)
     }
 }
 
@@ -192,11 +201,11 @@ impl CheckedRepair {
         if let Verdict::Safe(found) = &self.verdict { Some(found) } else { None }
     }
 
-    /// Whether a search has shown that it destroys no key. It may leave a misplaced one for a later step.
+    /// Whether it is known to destroy no key. It may leave a misplaced one for a later step.
     pub(crate) fn destroys_nothing(&self) -> bool {
         match self.verdict {
-            Verdict::Safe(_) => true,
-            Verdict::Harmful(harm) => harm < Harm::KeyLost,
+            Verdict::Safe(_) | Verdict::OnlyCloses => true,
+            Verdict::Harmful(_, spares_keys) => spares_keys,
             Verdict::NotExplored(_) => false,
         }
     }
@@ -223,7 +232,10 @@ impl fmt::Display for CheckedRepair {
                 }
                 conditions.lines().try_for_each(|line| write!(f, "\n    {line}"))
             }
-            Verdict::Harmful(harm) => write!(
+            Verdict::OnlyCloses => {
+                write!(f, "{subject} was not explored: in a world only an owner migrates a slot.")
+            }
+            Verdict::Harmful(harm, _) => write!(
                 f,
                 "{subject} was explored, and can end like this: {}. No better one was found.",
                 harm.sentence()

@@ -181,6 +181,20 @@ impl<'a> Patient<'a> {
         steps: Vec<Step>,
         attempt: Attempt,
     ) -> Result<Explored> {
+        self.explore_beyond(laboratory, time, (steps, attempt), |harm, has_clients| {
+            harm > if has_clients { Harm::Untidy } else { Harm::None }
+        })
+    }
+
+    /// Like [`Self::explore`], and goes on after each harm that does not count. `counts` also gets whether
+    /// the world has a client.
+    pub(super) fn explore_beyond(
+        &self,
+        laboratory: &mut Laboratory<'_>,
+        time: Duration,
+        (steps, attempt): (Vec<Step>, Attempt),
+        counts: fn(Harm, bool) -> bool,
+    ) -> Result<Explored> {
         let slot = self.cast.marked(BROKEN).unwrap_or(0);
         let mut keys: Vec<Key> = Vec::new();
         for (holder, name) in self.trouble.holders.iter().zip(KEYS) {
@@ -205,19 +219,19 @@ impl<'a> Patient<'a> {
             let trial = Trial::new("", &Draft { clients, keys: keys.to_vec(), ..quiet.clone() });
             laboratory.one(&trial, laboratory.left().saturating_sub(later))
         };
-        let failure = |tried: &Tried, accepted: Harm| match tried.findings.first() {
-            Some(worst) if worst.harm > accepted => Some(Explored::Harms(worst.clone())),
+        let failure = |tried: &Tried, has_clients: bool| match tried.findings.first() {
+            Some(worst) if counts(worst.harm, has_clients) => Some(Explored::Harms(worst.clone())),
             _ => (!tried.complete || tried.evidence != Some(NEEDED)).then_some(Explored::Incomplete),
         };
         // Most unsuitable repairs already fail without clients, which is faster to explore.
-        if let Some(failure) = failure(&explore(0, &quiet.keys)?, Harm::None) {
+        if let Some(failure) = failure(&explore(0, &quiet.keys)?, false) {
             return Ok(failure);
         }
         let together = if self.keys_are_independent() { 1 } else { KEYS.len() };
         let mut found = Found { steps, ..Found::default() };
         for keys in quiet.keys.chunks(together) {
             let tried = explore(1, keys)?;
-            if let Some(failure) = failure(&tried, Harm::Untidy) {
+            if let Some(failure) = failure(&tried, true) {
                 return Ok(failure);
             }
             found.states += tried.states;
