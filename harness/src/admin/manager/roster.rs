@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use slotproof_model::recipe::rebuild::{Holder, missing_shard};
 use slotproof_model::{Flags, NodeId, SLOTS, Slot};
@@ -9,11 +10,14 @@ use slotproof_model::{Flags, NodeId, SLOTS, Slot};
 use super::parallel::side_by_side;
 use super::sightings::{Addresses, describe};
 use super::survey::{Pool, is_address};
-use super::{Absent, Member, Seen, Survey, quote};
+use super::{Absent, Member, Seen, Survey, quote, within};
 use crate::admin::client::limits::MAX_NODES;
 use crate::admin::client::{Access, Peer};
 use crate::admin::observe::Reading;
 use crate::admin::{Result, failed};
+
+/// How long a handshake may take. One with a node that is gone only ends after the node timeout.
+const HANDSHAKE_TIME: Duration = Duration::from_secs(2);
 
 /// The nodes at the addresses that an operator has named.
 pub(crate) struct Roster {
@@ -28,7 +32,13 @@ impl Roster {
     /// # Errors
     /// When a node does not answer, or the nodes belong to several clusters.
     pub(crate) fn take(addresses: &[String], access: &Access) -> Result<Self> {
-        let mut nodes = ask(addresses, access)?;
+        let mut nodes = Vec::new();
+        // After the MEET of an interrupted run, a lone node would join while its cure is chosen.
+        within(HANDSHAKE_TIME, || {
+            nodes = ask(addresses, access)?;
+            let is_meeting = |node: &Member| node.view.iter().any(|it| it.flags.any(Flags::HANDSHAKE));
+            Ok(!(nodes.iter().any(Member::is_lone) && nodes.iter().any(is_meeting)))
+        })?;
         let named = Addresses::from_iter(nodes.iter().map(|it| (it.id, it.address())));
         let mut survey = Survey::of_members("", access, Vec::new());
         for node in nodes.iter().filter(|it| !it.is_lone()) {
