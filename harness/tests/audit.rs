@@ -277,7 +277,7 @@ fn a_replica_that_lacks_a_write_is_found_and_gets_no_failover() -> io::Result<()
     nodes.swap(0, 3);
     nodes[0].master = Some(3);
     nodes[0].info = INFO;
-    refused(&["failover", &play(&nodes)?], why);
+    refused(&["failover", &play(&nodes)?], "(unknown command 'HSETEX'). It confirms nothing and cannot be");
     Ok(())
 }
 
