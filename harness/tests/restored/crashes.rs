@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::{fs, io};
 
-use slotproof::lab::cluster::Cluster;
+use slotproof::lab::cluster::{Cluster, Program};
 use slotproof::lab::tools::run;
 
 use super::{MOVED, all_have, has_copied, replica_of_first, replicate, wait_for_replica, write};
@@ -140,18 +140,17 @@ fn a_replaced_master_keeps_nothing_if_its_successor_has_all() -> io::Result<()> 
     Ok(())
 }
 
-/// The former master hears of its slots in two steps, and drops keys at the first one.
-#[test]
-#[ignore = "slow"]
-fn a_replaced_master_keeps_its_writes_if_a_slot_has_moved_on() -> io::Result<()> {
+/// Returns six nodes whose first master is down. Its successor lacks its last writes, and has given the last
+/// slot to the second master.
+fn replaced_and_moved_on() -> io::Result<Cluster> {
     let (mut cluster, successor) = ordinary()?;
     cluster.nodes[successor].terminate()?;
     write(&cluster, "lost")?;
+    cluster.nodes[0].ask(&format!("SET {} lost", key_of(5460, 0)))?;
     cluster.nodes[0].kill();
     cluster.nodes[successor].restart()?;
     take_over(&cluster, successor)?;
     let (source, target) = (&cluster.nodes[successor], &cluster.nodes[1]);
-    // The last slot of the first master has no keys.
     cluster.wait("the target knows the successor", |_| {
         Ok(target.ask("CLUSTER SLOTS")?.eq(&source.ask("CLUSTER SLOTS")?))
     })?;
@@ -163,15 +162,42 @@ fn a_replaced_master_keeps_its_writes_if_a_slot_has_moved_on() -> io::Result<()>
     for node in [target, source] {
         node.ask(&format!("CLUSTER SETSLOT 5460 NODE {}", target.id()?))?;
     }
+    Ok(cluster)
+}
+
+fn assert_keeps_lost_writes(cluster: &Cluster) -> io::Result<()> {
+    assert_eq!(kept_files(cluster, 0)?, ["dump.rdb.before-sync"], "{}", cluster.nodes[0].log()?);
+    let kept = fs::read(cluster.nodes[0].dir.join("dump.rdb.before-sync"))?;
+    let values = kept.windows(5).filter(|bytes| bytes == b"\x04lost").count();
+    assert!(values > usize::from(2 * MOVED), "{values}: {}", cluster.nodes[0].log()?);
+    Ok(())
+}
+
+/// The former master hears of its slots in two steps, and drops keys at the first one.
+#[test]
+#[ignore = "slow"]
+fn a_replaced_master_keeps_its_writes_if_a_slot_has_moved_on() -> io::Result<()> {
+    let mut cluster = replaced_and_moved_on()?;
     // So the former master first hears its successor.
     cluster.nodes[1].pause()?;
     cluster.nodes[0].restart()?;
     cluster.wait("it has saved", |c| Ok(c.nodes[0].log()?.contains("I have saved my data")))?;
     cluster.nodes[1].resume()?;
     wait_for_replica(&cluster, 0)?;
-    assert_eq!(kept_files(&cluster, 0)?, ["dump.rdb.before-sync"], "{}", cluster.nodes[0].log()?);
-    let kept = fs::read(cluster.nodes[0].dir.join("dump.rdb.before-sync"))?;
-    let values = kept.windows(5).filter(|bytes| bytes == b"\x04lost").count();
-    assert!(values >= usize::from(2 * MOVED), "{values}: {}", cluster.nodes[0].log()?);
-    Ok(())
+    assert_keeps_lost_writes(&cluster)
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_shutdown_waits_for_the_save_of_dropped_keys() -> io::Result<()> {
+    let mut cluster = replaced_and_moved_on()?;
+    cluster.nodes[1].pause()?;
+    let slowly = ["node", "--rdb-key-save-delay", "1000000"].map(String::from);
+    cluster.nodes[0].restart_as(&Program::Slotproof(tool().into(), slowly.into()))?;
+    cluster.wait("it saves", |c| {
+        let info = c.nodes[0].ask("INFO persistence")?.text().unwrap_or_default();
+        Ok(info.contains("rdb_bgsave_in_progress:1") || c.nodes[0].log()?.contains("I have saved my data"))
+    })?;
+    assert!(cluster.nodes[0].terminate()?.success(), "{}", cluster.nodes[0].log()?);
+    assert_keeps_lost_writes(&cluster)
 }
