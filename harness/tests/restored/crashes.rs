@@ -146,7 +146,10 @@ fn replaced_and_moved_on() -> io::Result<Cluster> {
     let (mut cluster, successor) = ordinary()?;
     cluster.nodes[successor].terminate()?;
     write(&cluster, "lost")?;
-    cluster.nodes[0].ask(&format!("SET {} lost", key_of(5460, 0)))?;
+    // The former master can hear first of this slot, or of the others. Either way as many keys remain to be saved.
+    for n in 0..2 * MOVED {
+        cluster.nodes[0].ask(&format!("SET {{{}}}{n} lost", key_of(5460, 0)))?;
+    }
     cluster.nodes[0].kill();
     cluster.nodes[successor].restart()?;
     take_over(&cluster, successor)?;
@@ -169,7 +172,7 @@ fn assert_keeps_lost_writes(cluster: &Cluster) -> io::Result<()> {
     assert_eq!(kept_files(cluster, 0)?, ["dump.rdb.before-sync"], "{}", cluster.nodes[0].log()?);
     let kept = fs::read(cluster.nodes[0].dir.join("dump.rdb.before-sync"))?;
     let values = kept.windows(5).filter(|bytes| bytes == b"\x04lost").count();
-    assert!(values > usize::from(2 * MOVED), "{values}: {}", cluster.nodes[0].log()?);
+    assert!(values >= usize::from(4 * MOVED), "{values}: {}", cluster.nodes[0].log()?);
     Ok(())
 }
 
@@ -187,17 +190,36 @@ fn a_replaced_master_keeps_its_writes_if_a_slot_has_moved_on() -> io::Result<()>
     assert_keeps_lost_writes(&cluster)
 }
 
-#[test]
-#[ignore = "slow"]
-fn a_shutdown_waits_for_the_save_of_dropped_keys() -> io::Result<()> {
+/// Returns the cluster while the former master slowly saves its data. The second master is paused.
+fn saving_dropped_keys(options: &[&str]) -> io::Result<Cluster> {
     let mut cluster = replaced_and_moved_on()?;
     cluster.nodes[1].pause()?;
-    let slowly = ["node", "--rdb-key-save-delay", "1000000"].map(String::from);
-    cluster.nodes[0].restart_as(&Program::Slotproof(tool().into(), slowly.into()))?;
+    let words = [&["node", "--rdb-key-save-delay", "20000"], options].concat();
+    cluster.nodes[0]
+        .restart_as(&Program::Slotproof(tool().into(), words.into_iter().map(String::from).collect()))?;
     cluster.wait("it saves", |c| {
         let info = c.nodes[0].ask("INFO persistence")?.text().unwrap_or_default();
         Ok(info.contains("rdb_bgsave_in_progress:1") || c.nodes[0].log()?.contains("I have saved my data"))
     })?;
+    Ok(cluster)
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_shutdown_waits_for_the_save_of_dropped_keys() -> io::Result<()> {
+    let mut cluster = saving_dropped_keys(&[])?;
     assert!(cluster.nodes[0].terminate()?.success(), "{}", cluster.nodes[0].log()?);
     assert_keeps_lost_writes(&cluster)
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_dump_waits_for_the_save_of_dropped_keys() -> io::Result<()> {
+    for loading in ["disabled", "swapdb"] {
+        let cluster = saving_dropped_keys(&["--repl-diskless-load", loading])?;
+        cluster.nodes[1].resume()?;
+        wait_for_replica(&cluster, 0)?;
+        assert_keeps_lost_writes(&cluster)?;
+    }
+    Ok(())
 }
