@@ -576,6 +576,19 @@ fn the_plan_gives_a_slot_the_owner_that_cluster_fix_gives_it() -> io::Result<()>
 
 #[test]
 #[ignore = "slow"]
+fn the_plan_names_each_range_of_open_slots() -> io::Result<()> {
+    let cluster = formed(&slotproof(), Start::Masters)?;
+    let (owner, target) = (&cluster.nodes[0], &cluster.nodes[1]);
+    for slot in [1, 3, 5, 7, 9] {
+        target.ask(&format!("CLUSTER SETSLOT {slot} IMPORTING {}", owner.id()?))?;
+    }
+    let printed = plan(&owner.address(), &["--max-time", PLAN_LIMIT])?.stdout;
+    assert!(printed.contains("5 slots, [1],[3],[5],[7],[9]: "), "{printed}");
+    Ok(())
+}
+
+#[test]
+#[ignore = "slow"]
 fn a_repair_that_was_not_explored_is_printed_and_not_sent() -> io::Result<()> {
     let (cluster, entry) = half_moved()?;
     let out = plan(&entry, &["--max-time", "1ms", "--yes"])?;

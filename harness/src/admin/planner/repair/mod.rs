@@ -23,7 +23,7 @@ use crate::admin::findings::{Findings, Kind, wait_for_agreement};
 use crate::admin::manager::masterless::{self, Promotion};
 use crate::admin::manager::roster::Roster;
 use crate::admin::manager::shell::quote;
-use crate::admin::manager::{self, Survey, counted, set_of};
+use crate::admin::manager::{self, Survey, counted, ranges_text, set_of};
 use crate::admin::readiness::Receiver;
 use crate::admin::reshard::Kept;
 use crate::admin::{Error, Result, failed};
@@ -253,7 +253,7 @@ fn treatments(survey: &mut Survey, limits: &Limits) -> Result<Vec<Treatment>> {
         let script = ShellScript::new(survey, &trouble, &checked.steps)?;
         let Found { states, may_stop, conditions, .. } = checked.proof().cloned().unwrap_or_default();
         all.push(Treatment {
-            slots: shown(&set),
+            slots: ranges_text(&set),
             trouble: trouble::sentence(&trouble, &snapshot),
             commands: script.lines(&set),
             states,
