@@ -45,10 +45,10 @@ const OF_FIX: [(&str, Option<&str>); 11] = [
 ///
 /// Write `plan` in the place of `cluster` in the command that you mean to run.
 ///
-/// The cluster is not changed. Its state becomes the start of worlds: models of a few nodes, in
-/// which the orders of messages, commands, requests of clients and faults are explored. The answer
-/// lists what they leave out. A hand-over between Slotproof nodes needs no search: the plan checks
-/// the assumptions of its theorem.
+/// The cluster is not changed, except by `plan fix --yes`. Its state becomes the start of worlds:
+/// models of a few nodes, in which the orders of messages, commands, requests of clients and faults
+/// are explored. The answer lists what they leave out. A hand-over between Slotproof nodes needs no
+/// search: the plan checks the assumptions of its theorem.
 #[derive(Args, Debug)]
 pub(crate) struct Plan {
     /// A node of the cluster, host:port. For failover, the replica that is to replace its master. For
