@@ -1,6 +1,7 @@
 //! Seeded faults: rules of the protocol that are broken on purpose, inside the step. They let tests
 //! see that the checker reports such mistakes.
 
+pub(crate) mod split;
 pub(crate) mod views;
 
 /// One broken rule. It is not a version of the protocol, and no configuration file can set it. A

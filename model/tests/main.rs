@@ -11,4 +11,5 @@ mod recipe;
 mod route;
 mod seeded;
 mod shard;
+mod split;
 mod vocabulary;

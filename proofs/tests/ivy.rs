@@ -1,4 +1,4 @@
-//! Claim: Ivy proves the theorems of the hand-over and of linearizable shards too, from the files in `proofs/ivy`.
+//! Claim: Ivy proves the theorems of the hand-over, of linearizable shards and of the split too, from the files in `proofs/ivy`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -24,7 +24,7 @@ fn check(text: &str, options: &[&str]) -> (bool, String) {
 
 #[test]
 fn the_stored_files_are_those_of_the_specifications() {
-    for part in [Part::specifications(), Part::of_views()].concat() {
+    for part in [Part::specifications(), Part::of_views(), Part::of_split()].concat() {
         if is_writing() {
             fs::write(stored(&part), part.ivy()).unwrap();
         }
@@ -37,9 +37,9 @@ fn the_stored_files_are_those_of_the_specifications() {
 }
 
 #[test]
-#[ignore = "long: 15 s, needs Ivy"]
+#[ignore = "long: 25 s, needs Ivy"]
 fn ivy_proves_the_stored_files() {
-    for part in [Part::specifications(), Part::of_views()].concat() {
+    for part in [Part::specifications(), Part::of_views(), Part::of_split()].concat() {
         let (holds, printed) = check(&fs::read_to_string(stored(&part)).unwrap(), &[]);
         assert!(holds, "{printed}");
         let passed = printed.lines().filter(|it| it.contains("theorem_") && it.ends_with("PASS")).count();

@@ -30,7 +30,7 @@ const LAYERS: &[Layers] = &[
         package: "model",
         folder: "",
         order: "clone_in_place < compact < types < mutation < rules < config < message < note < wire < vocabulary < input < effect \
-                < pace < state < text < route < protocol < paxos < migration < shard < views < migrate < recipe < check",
+                < pace < state < text < route < protocol < paxos < migration < shard < views split < migrate < recipe < check",
     },
     Layers {
         package: "model",

@@ -48,6 +48,7 @@ mod schedules;
 mod seeded;
 mod sets;
 mod snippets;
+mod split;
 mod stages;
 mod state_sets;
 mod tables;

@@ -301,7 +301,7 @@ fn in_parallel<T: Sync, R: Send>(
 fn write(directory: &Path) -> io::Result<()> {
     let named = |e: io::Error| io::Error::new(e.kind(), format!("{}: {e}", directory.display()));
     std::fs::create_dir_all(directory).map_err(named)?;
-    for part in all_parts() {
+    for part in [all_parts(), Part::of_split()].concat() {
         std::fs::write(directory.join(format!("{}.ivy", part.name())), part.ivy()).map_err(named)?;
         std::fs::write(directory.join(format!("{}.spec", part.name())), part.text()).map_err(named)?;
         for it in part.obligations() {

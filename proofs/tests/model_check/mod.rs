@@ -10,6 +10,7 @@
 mod failure_detection;
 mod gossip;
 mod setslot_migration;
+mod split;
 
 use slotproof_model::check::explore::Explorable;
 use slotproof_model::check::scenario::Scenario;

@@ -5,7 +5,7 @@ use stateright::{Checker, Model};
 
 use super::{Property, counterexample, print_verdicts, world};
 
-const CLUSTER: &str = r#"
+pub(super) const CLUSTER: &str = r#"
     name = "setslot-migration"
     family = "slot-migration"
     slots = 4
@@ -19,7 +19,7 @@ const CLUSTER: &str = r#"
     clients = 1
 "#;
 
-const PROPERTIES: &[Property] = &[
+pub(super) const PROPERTIES: &[Property] = &[
     ("clients find every key", "S6"),
     ("deleted keys stay deleted", "S8"),
     ("every slot gets one owner", "L1"),
@@ -51,19 +51,20 @@ fn a_finished_migration_keeps_every_write() {
 }
 
 /// No key has been migrated, so the abort looks harmless. `slotproof explain H12` describes the bug.
+pub(super) const ABORT: &str = r#"
+    about = "SETSLOT migration: the operator opens slot 1 and aborts before any MIGRATE, while a client writes."
+    [[operator]]
+    script = [
+        "B: SETSLOT 1 IMPORTING A",
+        "A: SETSLOT 1 MIGRATING B",
+        "A: SETSLOT 1 STABLE",
+        "B: SETSLOT 1 STABLE",
+    ]
+"#;
+
 #[test]
 fn an_aborted_migration_loses_a_write() {
-    let events = r#"
-        about = "SETSLOT migration: the operator opens slot 1 and aborts before any MIGRATE, while a client writes."
-        [[operator]]
-        script = [
-            "B: SETSLOT 1 IMPORTING A",
-            "A: SETSLOT 1 MIGRATING B",
-            "A: SETSLOT 1 STABLE",
-            "B: SETSLOT 1 STABLE",
-        ]
-    "#;
-    let checker = world("redis_7_0", CLUSTER, events, PROPERTIES).checker().spawn_bfs().join();
+    let checker = world("redis_7_0", CLUSTER, ABORT, PROPERTIES).checker().spawn_bfs().join();
     print_verdicts(&checker, PROPERTIES);
 
     let lost_write = counterexample(&checker, "S6");

@@ -10,6 +10,7 @@
 //! | [`check_step`], [`RoleSearch`] | each step of a real node is a sequence of its actions |
 //!
 //! `views.spec`, `first.spec` and `compare.spec` are those of a linearizable shard ([`Part::of_views`]).
+//! `split.spec` and `founding.spec` are those of the split ([`Part::of_split`]).
 
 mod finite;
 mod ivy;

@@ -118,7 +118,7 @@ static CLAIMS: LazyLock<Part> = LazyLock::new(|| {
     )
 });
 
-/// The worlds of [`crate::check::views`] explore the code that follows these specifications.
+/// Worlds explore the code of the following specifications, so they need no cluster of their own.
 const NO_CLUSTER: Cluster = Cluster {
     about: "one element of each sort",
     sorts: &[&["0"] as &[&str]; 6],
@@ -128,13 +128,17 @@ const NO_CLUSTER: Cluster = Cluster {
     relies_on: None,
 };
 
+fn without_cluster((name, text): (&'static str, &str)) -> Part {
+    Part::built_in(name, text, &View { keeps: |_| true, ends_before: None }, &NO_CLUSTER)
+}
+
 static OF_VIEWS: LazyLock<[Part; 3]> = LazyLock::new(|| {
     [
         ("views", include_str!("views.spec")),
         ("first", include_str!("first.spec")),
         ("compare", include_str!("compare.spec")),
     ]
-    .map(|(name, text)| Part::built_in(name, text, &View { keeps: |_| true, ends_before: None }, &NO_CLUSTER))
+    .map(without_cluster)
 });
 
 impl Part {
@@ -142,6 +146,13 @@ impl Part {
     /// `compare` for its restarts.
     pub fn of_views() -> Vec<Self> {
         OF_VIEWS.to_vec()
+    }
+
+    /// Returns what a solver has to prove of [the split](crate::split): `split`, and `founding` for its first home.
+    pub fn of_split() -> Vec<Self> {
+        [("split", include_str!("split.spec")), ("founding", include_str!("founding.spec"))]
+            .map(without_cluster)
+            .into()
     }
 
     /// Returns what a solver has to prove: `job`, and `claims`, which assumes the theorems of `job`.
