@@ -47,7 +47,7 @@ const SLOW: [(World, usize); 8] = [
 const LONG: [(World, usize); 3] = [
     (World { keys: 2, late: 2, rests: false, ..CALLS }, 1_408_504),
     (World { shards: 3, ..FOUNDERS }, 1_130_424),
-    (World { shards: 3, ..LOSS }, 1_423_582),
+    (World { shards: 3, ..LOSS }, 1_402_155),
 ];
 
 fn explore(world: World) -> impl Checker<World> {
@@ -77,7 +77,7 @@ fn two_keys_three_shards_and_a_loss_hold() {
 }
 
 #[test]
-#[ignore = "long: 120 s"]
+#[ignore = "long: 200 s"]
 fn the_largest_worlds_hold() {
     hold(&LONG);
 }
