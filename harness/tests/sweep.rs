@@ -58,6 +58,14 @@ fn the_judge_finds_that_the_guard_of_a_last_copy_is_off() -> io::Result<()> {
     finds(case, r#"exec "$tool" "$@" --discard-last-copy"#, "destroyed the last copy")
 }
 
+/// The killed run has left a slot without an owner, which must not look like that of a forgotten master.
+#[test]
+#[ignore = "needs Valkey 9.1"]
+fn a_rebuild_that_is_killed_after_its_masters_have_met_can_be_repeated() -> io::Result<()> {
+    let case = "--commands fix-conf --starts healthy --faults killed --at source-replica:cluster-meet:1";
+    sweep(&valkey(), case, &AMPLE_TIME, 0).map(drop)
+}
+
 #[test]
 #[ignore = "needs Valkey 9.1"]
 fn the_judge_finds_that_a_restart_is_not_reported() -> io::Result<()> {

@@ -150,13 +150,14 @@ impl<'a> Healing<'a> {
             not_explored(console, "changing members and roles");
             let mut copying = Vec::new();
             let sentences = Vec::from_iter(cures.iter().map(|it| it.sentences(&roster)));
-            let last_slot = rebuild::LastSlot::withhold(&mut roster, &mut cures)?;
+            let mut last_slot = rebuild::LastSlot::withhold(&mut roster, &mut cures)?;
             for (cure, sentences) in cures.iter().zip(sentences) {
                 sentences.iter().for_each(|it| console.step(format_args!("{it}.")));
-                self.carry_out(console, run, &roster, cure, &mut copying)?;
+                self.carry_out(console, run, &roster, cure, &mut copying, last_slot.as_mut())?;
             }
-            last_slot.map_or(Ok(()), |it| it.assign(self.survey()?))?;
+            last_slot.as_ref().map_or(Ok(()), |it| it.assign(self.survey()?))?;
             self.await_copies(console, &roster, &mut copying)?;
+            last_slot.map_or(Ok(()), |it| it.close(self.survey()?))?;
         }
         Err(failed(format!("changes are left after {MAX_ROUNDS} rounds. Run this command again")))
     }
@@ -169,6 +170,7 @@ impl<'a> Healing<'a> {
         roster: &Roster,
         cure: &Cure,
         copying: &mut Vec<[NodeId; 2]>,
+        last_slot: Option<&mut rebuild::LastSlot>,
     ) -> Result<()> {
         match cure {
             Cure::Introduce(nodes) => {
@@ -182,7 +184,9 @@ impl<'a> Healing<'a> {
             Cure::AwaitFailure(id) => await_failure(self.survey()?, *id),
             Cure::Succeed(id, way) => self.succeed(console, run, &roster.called(id), *way),
             Cure::RaiseEpoch(id) => self.survey()?.peer(id)?.text(&["CLUSTER", "BUMPEPOCH"]).map(drop),
-            Cure::Rebuild(masters) => rebuild::join_masters(roster, masters).map(|entry| self.entry = entry),
+            Cure::Rebuild(masters) => {
+                rebuild::join_masters(roster, masters, last_slot).map(|entry| self.entry = entry)
+            }
             Cure::Demote(it) => {
                 copying.push([it.node, it.master]);
                 rebuild::demote(run, roster, self.survey()?, it)

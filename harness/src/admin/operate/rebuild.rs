@@ -34,7 +34,12 @@ pub(super) fn loses_nothing(console: &mut dyn Console, roster: &Roster, it: &Dup
 
 /// A slot without keys that its master gets last. Until then the cluster is down, so two equal copies
 /// stay equal, and a repetition of an interrupted run can compare them again.
-pub(super) struct LastSlot(NodeId, Slot);
+pub(super) struct LastSlot {
+    master: NodeId,
+    slot: Slot,
+    /// The master at which the slot is marked as importing.
+    marked_at: Option<NodeId>,
+}
 
 impl LastSlot {
     /// Takes such a slot out of these cures, if only equal keys allow a duplicate to join.
@@ -50,18 +55,41 @@ impl LastSlot {
         Ok(masters.flatten().find_map(|(master, slots)| {
             let slot = slots.iter().find(is_free)?;
             slots.remove(slot);
-            Some(Self(*master, slot))
+            Some(Self { master: *master, slot, marked_at: None })
         }))
     }
 
-    pub(super) fn assign(self, mut survey: Survey) -> Result<()> {
-        survey.peer(&self.0)?.command(&["CLUSTER", "ADDSLOTS", &self.1.to_string()])?;
+    /// Opens the slot, if two masters know each other. Without that trace, the repetition of an interrupted
+    /// run could not tell it from the slot of a forgotten master, and would need consent to assign it.
+    fn mark(&mut self, survey: &mut Survey) -> Result<()> {
+        if let (None, [at, source, ..]) =
+            (self.marked_at, &Vec::from_iter(survey.masters().map(|it| it.id))[..])
+        {
+            let request = ["CLUSTER", "SETSLOT", &self.slot.to_string(), "IMPORTING", &source.to_string()];
+            // A linearizable shard refuses SETSLOT.
+            self.marked_at = survey.peer(at)?.command(&request).is_ok().then_some(*at);
+        }
+        Ok(())
+    }
+
+    pub(super) fn assign(&self, mut survey: Survey) -> Result<()> {
+        survey.peer(&self.master)?.command(&["CLUSTER", "ADDSLOTS", &self.slot.to_string()])?;
         await_joining(&mut survey, |_| true)
+    }
+
+    /// Closes the slot. Valkey waits for its replicas then, so they must have their copies.
+    pub(super) fn close(self, mut survey: Survey) -> Result<()> {
+        let Some(at) = self.marked_at else { return Ok(()) };
+        survey.peer(&at)?.command(&["CLUSTER", "SETSLOT", &self.slot.to_string(), "STABLE"])
     }
 }
 
 /// Gives lone nodes their slots, and lets them join. Returns the address of a member.
-pub(super) fn join_masters(roster: &Roster, masters: &[(NodeId, SlotSet)]) -> Result<String> {
+pub(super) fn join_masters(
+    roster: &Roster,
+    masters: &[(NodeId, SlotSet)],
+    mut last_slot: Option<&mut LastSlot>,
+) -> Result<String> {
     let access = &roster.survey.access;
     let views = roster.survey.members.iter().chain(&roster.lone).flat_map(|it| &it.view);
     let mut epoch = views.map(|seen| seen.epoch).max().unwrap_or(0);
@@ -83,10 +111,18 @@ pub(super) fn join_masters(roster: &Roster, masters: &[(NodeId, SlotSet)]) -> Re
     let (host, entry) =
         nodes.first().map(|it| (it.id, it.address())).ok_or_else(|| failed("no node joins"))?;
     let mut survey = Survey::of_members(&entry, access, nodes);
-    for (id, _) in masters.iter().filter(|(id, _)| *id != host) {
-        meet(&mut survey, id, &host)?;
+    let guests = Vec::from_iter(masters.iter().map(|(id, _)| *id).filter(|id| *id != host));
+    // The last slot gets its mark while a master is still lone. Until then, a repetition gives it to that one.
+    let (early, late) = guests.split_at(guests.len().saturating_sub(usize::from(last_slot.is_some())));
+    for group in [early, late] {
+        group.iter().try_for_each(|id| meet(&mut survey, id, &host))?;
+        let mut cluster = Survey::take(&entry, access)?;
+        if !group.is_empty() {
+            await_joining(&mut cluster, |now| group.iter().all(|id| now.member(id).is_some()))?;
+        }
+        last_slot.as_mut().map_or(Ok(()), |it| it.mark(&mut cluster))?;
     }
-    await_joining(&mut survey, |now| masters.iter().all(|(id, _)| now.member(id).is_some())).map(|()| entry)
+    Ok(entry)
 }
 
 /// Makes a duplicate a replica. A master with keys refuses REPLICATE, so it joins with a claim that
