@@ -66,6 +66,14 @@ fn a_rebuild_that_is_killed_after_its_masters_have_met_can_be_repeated() -> io::
     sweep(&valkey(), case, &AMPLE_TIME, 0).map(drop)
 }
 
+/// The repetition marks the last slot at a master that does not get it.
+#[test]
+#[ignore = "needs redis-server"]
+fn a_rebuild_that_is_killed_before_its_last_master_joins_can_be_repeated() -> io::Result<()> {
+    let case = "--commands fix-conf --starts healthy --faults killed --at third:cluster-meet:1";
+    sweep(&Program::Redis, case, &AMPLE_TIME, 0).map(drop)
+}
+
 #[test]
 #[ignore = "needs Valkey 9.1"]
 fn the_judge_finds_that_a_restart_is_not_reported() -> io::Result<()> {

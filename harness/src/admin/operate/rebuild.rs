@@ -73,7 +73,15 @@ impl LastSlot {
     }
 
     pub(super) fn assign(&self, mut survey: Survey) -> Result<()> {
-        survey.peer(&self.master)?.command(&["CLUSTER", "ADDSLOTS", &self.slot.to_string()])?;
+        let slot = self.slot.to_string();
+        survey.peer(&self.master)?.command(&["CLUSTER", "ADDSLOTS", &slot])?;
+        // Redis ignores the claim of a slot that it imports. The mark may also be that of an interrupted run.
+        for other in survey.masters_mut().filter(|it| it.id != self.master) {
+            if other.importing.contains_key(&self.slot.into()) {
+                // Valkey hears the claim anyway, and refuses this while a replica loads its copy.
+                _ = other.peer.command(&["CLUSTER", "SETSLOT", &slot, "STABLE"]);
+            }
+        }
         await_joining(&mut survey, |_| true)
     }
 
