@@ -125,7 +125,11 @@ impl<'a> Healing<'a> {
         let mut agreed = Vec::new();
         for _ in 0..MAX_ROUNDS {
             let mut roster = Roster::take(&self.addresses, self.access)?;
-            let mut cures = prescribe(&mut roster)?;
+            let mut cures = match prescribe(&mut roster) {
+                // An election has ended while the nodes were asked.
+                Err(_) if has_other_roles(&roster.survey) => continue,
+                cures => cures?,
+            };
             self.entry.clone_from(&roster.survey.entry);
             if cures.is_empty() {
                 return Ok(roster);
@@ -300,6 +304,11 @@ impl<'a> Healing<'a> {
             synchronise(console, &mut master?, &mut replica?, STALL_TIME)
         })
     }
+}
+
+fn has_other_roles(before: &Survey) -> bool {
+    let has_changed = |it: &Member| before.member(&it.id).is_some_and(|then| then.master != it.master);
+    !before.members.is_empty() && before.again().is_ok_and(|now| now.members.iter().any(has_changed))
 }
 
 fn not_introduced(why: Error) -> Error {
