@@ -4,7 +4,8 @@ use std::path::Path;
 use std::{env, fs, io};
 
 /// The folders, in the order in which their worlds are listed.
-const FOLDERS: [&str; 7] = ["gossip", "failure", "migration", "atomic", "handover", "failover", "shard"];
+const FOLDERS: [&str; 8] =
+    ["gossip", "failure", "migration", "atomic", "handover", "failover", "shard", "views"];
 
 fn main() -> io::Result<()> {
     let mut list = String::from("&[\n");

@@ -51,3 +51,14 @@ fn without_a_solver_nothing_is_called_proved() {
         "{text}"
     );
 }
+
+#[test]
+fn the_verdict_of_a_world_says_that_it_is_a_sample_and_what_it_leaves_out() {
+    let (status, text) = run(&["prove", "--world", "two-nodes"]);
+    let parts = ["each reply is linearizable in a sample of", "heartbeats", "time limits"];
+    assert!(status == 0 && parts.iter().all(|part| text.contains(part)), "{text}");
+    let (status, text) = run(&["prove", "--world", "gate", "--mistake", "ConfirmsBeforeFile"]);
+    assert!(status == 1 && text.contains("is BROKEN") && text.contains("`confirm` requires"), "{text}");
+    let (status, text) = run(&["prove", "--world", "none"]);
+    assert!(status == 2 && text.contains("the worlds are all-orders, ballot, "), "{text}");
+}

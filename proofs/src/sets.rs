@@ -38,10 +38,11 @@ pub struct Found {
 pub type Results = BTreeMap<(String, String), Found>;
 
 /// Returns the sets under which a world is explored here. The ledger has its own rules, and the
-/// hardened rules for a world that has those of Redis 7.0 unchanged.
+/// hardened rules for a world that has those of Redis 7.0 unchanged. Only the hardened rules have views.
 pub fn others(scenario: &Scenario) -> impl Iterator<Item = &'static str> {
     let is_plain = scenario.rules_in_words() == "redis_7_0";
-    Rules::SETS.iter().copied().filter(move |set| *set != scenario.rules && !(is_plain && *set == "hardened"))
+    let sets = if scenario.linearizable { &[] } else { Rules::SETS };
+    sets.iter().copied().filter(move |set| *set != scenario.rules && !(is_plain && *set == "hardened"))
 }
 
 /// Explores a built-in world under a set of rules, as `slotproof check --compare` does.

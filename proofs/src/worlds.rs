@@ -12,7 +12,7 @@ use crate::pages::{grouped, table, tsv};
 use crate::{Row, built_in, sets};
 
 /// The folders of `model/scenarios`, and what their worlds are about.
-const FAMILIES: [(&str, &str); 7] = [
+const FAMILIES: [(&str, &str); 8] = [
     ("gossip", "gossip: members, epochs, owners of slots"),
     ("failure", "failure detection by majority"),
     ("migration", "slot migration: SETSLOT, MIGRATE, redirections"),
@@ -20,6 +20,7 @@ const FAMILIES: [(&str, &str); 7] = [
     ("handover", "the hand-over of the hardened rules"),
     ("failover", "failover: elections of replicas"),
     ("shard", "shard: replication streams, data files, restarts"),
+    ("views", "linearizable shards: views, gates, ballots"),
 ];
 
 /// A world and its row.

@@ -12,14 +12,21 @@ fn assumed(of_node: &str, tail: &str) -> String {
          {{ name = 'R', replica_of = 'A' }}]\nkey = [{{ name = 'k', slot = 0, at = 'A' }}]\n\
          operator = [{{ script = ['A -> B: MOVE 0'] }}]\nexpect = {{ S1 = 'holds' }}\n[faults]\ncrashes = 1\n{tail}"
     );
-    let lines = Scenario::parse(&text).expect("a scenario").conditions();
+    assumed_in(&text)
+}
+
+fn assumed_in(text: &str) -> String {
+    let lines = Scenario::parse(text).expect("a scenario").conditions();
     lines.into_iter().filter(|(label, _)| *label == "ASSUMED").map(|(_, text)| text).collect()
 }
 
 #[test]
 fn each_assumption_is_named_until_its_key_drops_it() {
     let split = "[[directives]]\nnodes = ['A']\npermanent_partitions = 1";
-    let named = assumed("", "") + &assumed("", "[streams]") + &assumed("", split);
+    let named = assumed("", "")
+        + &assumed("", "[streams]")
+        + &assumed("", split)
+        + &assumed_in("like = 'views-switched-off'");
     let all_nodes = "[[directives]]\nnodes = ['A', 'B', 'R']";
     for assumption in Assumption::ALL {
         assert!(named.contains(&assumption.to_string()), "{assumption}");
@@ -29,6 +36,7 @@ fn each_assumption_is_named_until_its_key_drops_it() {
             "disk" => assumed(", disk = { epoch = 1 }", "nodes = ['A']"),
             "mutation" => assumed(", mutation = 'sends_vote_twice'", ""),
             "early_pfail" => assumed("", "early_pfail = 2"),
+            "early_ballots" => assumed_in("like = 'views-switched-off'\nfaults.early_ballots = 1"),
             key => assumed("", &format!("full_disks = 1\n{all_nodes}\n{key} = true")),
         };
         assert!(!without.contains(assumption.name), "{assumption}");

@@ -35,7 +35,7 @@ const LAYERS: &[Layers] = &[
     Layers {
         package: "model",
         folder: "check",
-        order: "limits meanings old_phrases random < cards < explore < spec < properties < questions scenario < environment views < world \
+        order: "limits meanings old_phrases random < cards < explore < spec < properties < questions scenario < environment < world \
                 < language retrace < search < compare simulate",
     },
     Layers {

@@ -514,6 +514,9 @@ ledger! {
         gossip_4_chain: ("gossip-4-chain", 0, 3_272_532, 41, "") => "long: 70 s",
         gossip_collision_4: ("gossip-collision-4", 1, 2_082_021, 17, "") => "long: 40 s",
         fd_5_2_crashes: ("fd-5-2-crashes", 0, 2_039_340, 29, "") => "long: 240 s",
+        views_switched_off: ("views-switched-off", 0, 491, 36, ""),
+        views_two_nodes: ("views-two-nodes", 0, 2_603, 31, ""),
+        views_four_voters: ("views-four-voters", 0, 2_399, 37, ""),
     }
     further {
         handover_any_long_fault: ("handover-any-long-fault", 0, 422_765, 89, "") => "long: 60 s",
@@ -538,6 +541,32 @@ ledger! {
         hardened_second_promotion: ("hardened-second-promotion", 0, 10_414_398, 39, "") => "long: 200 s",
         failover_there_and_back_deaths: ("failover-there-and-back-deaths", 0, 5_132_826, 51, "L2 26, S3 22, S9 22") => "long: 100 s",
         hardened_there_and_back_deaths: ("hardened-there-and-back-deaths", 0, 10_021_889, 52, "") => "long: 200 s",
+        views_gate: ("views-gate", 0, 53_919, 41, "") => "slow",
+        views_ballot: ("views-ballot", 0, 18_945, 35, "") => "slow",
+        views_reads: ("views-reads", 0, 84_007, 47, "") => "slow",
+        views_restart: ("views-restart", 0, 38_700, 50, "") => "slow",
+        views_first_view: ("views-first-view", 0, 17_068, 213, "") => "slow",
+        views_recovery_from_power: ("views-recovery-from-power", 0, 15_756, 73, "") => "slow",
+        views_ordinary_no_fault: ("views-ordinary-no-fault", 0, 12_155, 133, "") => "slow",
+        views_power: ("views-power", 0, 49_071, 51, "") => "long: 6 s",
+        views_two_views: ("views-two-views", 0, 37_466, 56, "") => "long: 4 s",
+        views_three_members: ("views-three-members", 0, 19_925, 83, "") => "long: 5 s",
+        views_power_with_fsync: ("views-power-with-fsync", 0, 29_294, 50, "") => "long: 4 s",
+        views_memory: ("views-memory", 0, 58_070, 46, "") => "long: 5 s",
+        views_cut: ("views-cut", 0, 63_423, 78, "") => "long: 8 s",
+        views_weights: ("views-weights", 0, 64_732, 84, "") => "long: 7 s",
+        views_joining: ("views-joining", 0, 132_173, 31, "") => "long: 13 s",
+        views_power_failover_power: ("views-power-failover-power", 0, 102_560, 112, "") => "long: 13 s",
+        views_master_syncs: ("views-master-syncs", 0, 140_312, 67, "") => "long: 15 s",
+        views_rivals: ("views-rivals", 0, 383_583, 56, "") => "long: 40 s",
+        views_power_without_boot_id: ("views-power-without-boot-id", 0, 373_642, 54, "") => "long: 45 s",
+        views_all_orders: ("views-all-orders", 0, 2_019_827, 43, "") => "long: 220 s",
+        views_recovery: ("views-recovery", 0, 126_264, 127, "") => "long: 20 s",
+        views_handover: ("views-handover", 0, 371_753, 243, "") => "long: 110 s",
+        views_handover_recovery: ("views-handover-recovery", 0, 59_182, 254, "") => "long: 20 s",
+        views_ordinary_failure: ("views-ordinary-failure", 0, 65_491, 261, "") => "long: 30 s",
+        views_ordinary_partition: ("views-ordinary-partition", 0, 131_120, 423, "") => "long: 60 s",
+        views_ordinary_restart: ("views-ordinary-restart", 0, 72_617, 317, "") => "long: 30 s",
     }
 }
 
@@ -572,7 +601,11 @@ fn compare((name, stale, states, depth, violated): Row) {
     // Only a node with a seeded fault may break a promise. The promises add no states.
     let is_sound = scenario.mutation.is_none() && scenario.nodes.iter().all(|node| node.mutation.is_none());
     let is_quick = QUICK.contains(&(name, true));
-    let e = explore(if is_sound && is_quick { scenario.with_promises() } else { scenario });
+    let e = explore(if is_sound && is_quick && !scenario.linearizable {
+        scenario.with_promises()
+    } else {
+        scenario
+    });
     assert!(e.report.complete(), "{name}: explored to the end, {:?}", e.report.bounds);
     assert_eq!((e.report.states, e.report.depth), (states, depth), "{name}: states and depth");
     assert!(e.report.quiescent_not_bottom.is_none(), "{name}: every quiescent state is a bottom");

@@ -51,7 +51,7 @@ impl Part {
 
 /// Returns the states of a world, weighted by the time that each of them takes.
 pub(crate) fn cost(row: &Row) -> usize {
-    row.2 * if row.0.starts_with("handover") { 10 } else { 1 }
+    row.2 * if ["handover", "views"].iter().any(|it| row.0.starts_with(it)) { 10 } else { 1 }
 }
 
 #[test]

@@ -1,91 +1,30 @@
 //! Claim: with `cluster-linearizable`, each reply is linearizable. A solver proves that of the specification, the
-//! code follows the specification in small worlds, and each seeded fault is found.
+//! code follows the specification in random runs, and each seeded fault is found. The ledger has the worlds.
 
 use slotproof::lab::solver::Solver;
+use slotproof_model::check::scenario::{BUILT_IN, Scenario};
+use slotproof_model::check::search::Hunt;
 use slotproof_model::check::spec::Part;
-use slotproof_model::check::views::ViewWorld;
+use slotproof_model::check::world::World;
 use slotproof_model::views::Mistake;
+use slotproof_proofs::{built_in, explore, pages};
 
-const LOST: &str = "lack an answered write";
-const NOT_ALLOWED: &str = "the specification does not allow";
+/// Worlds that are too large for a search.
+const WALKS: [&str; 4] = ["walk-shard", "walk-power", "walk-handovers", "walk-ordinary"];
 
-/// Each world with its number of states, in the order of their cost.
-const QUICK: [(&str, usize); 4] =
-    [("gate", 35_172), ("ballot", 13_388), ("four-voters", 1_391), ("joining", 26_181)];
-const SLOW: [(&str, usize); 14] = [
-    ("weights", 28_807),
-    ("two-nodes", 8_115),
-    ("power-failover-power", 10_090),
-    ("cut", 14_417),
-    ("memory", 56_674),
-    ("reads", 30_598),
-    ("two-views", 33_467),
-    ("restart", 23_646),
-    ("power", 35_742),
-    ("power-without-boot-id", 162_438),
-    ("power-with-fsync", 14_437),
-    ("recovery-from-power", 10_521),
-    ("handover", 226_070),
-    ("first-view", 254_910),
-];
-const LONG: [(&str, usize); 6] = [
-    ("master-syncs", 295_641),
-    ("all-orders", 657_004),
-    ("rivals", 315_547),
-    ("three-members", 476_752),
-    ("recovery", 76_823),
-    ("handover-recovery", 15_090),
-];
-const ORDINARY: [(&str, usize); 4] = [
-    ("ordinary-no-fault", 5_754),
-    ("ordinary-restart", 1_137_634),
-    ("ordinary-failure", 1_052_950),
-    ("ordinary-partition", 1_268_974),
-];
-
-fn world(name: &str) -> ViewWorld {
-    ViewWorld::named(name).expect("a world")
+fn own_world(name: &str) -> Scenario {
+    Scenario::parse(&pages::read(&format!("proofs/tests/views/{name}.toml"))).unwrap()
 }
 
-fn hold(worlds: &[(&str, usize)]) {
-    for (name, states) in worlds {
-        let found = world(name).explore(None).unwrap_or_else(|story| panic!("{name}:\n{story}"));
-        assert_eq!((name, found.states), (name, *states));
-    }
-}
-
-#[test]
-fn small_worlds_hold() {
-    hold(&QUICK);
-    assert_eq!(QUICK.len() + SLOW.len() + LONG.len() + ORDINARY.len(), ViewWorld::all().len());
-}
-
-#[test]
-#[ignore = "slow"]
-fn restarts_handovers_and_first_views_hold() {
-    hold(&SLOW);
-}
-
-#[test]
-#[ignore = "long: 70 s"]
-fn all_orders_hold_and_each_state_recovers() {
-    hold(&LONG);
-}
-
-#[test]
-#[ignore = "long: 100 s"]
-fn the_ordinary_cluster_holds() {
-    hold(&ORDINARY);
+fn like(world: &str, changes: &str) -> Scenario {
+    Scenario::parse(&format!("like = 'views-{world}'\n{changes}")).unwrap()
 }
 
 #[test]
 fn the_manual_has_each_world_and_theorem() {
-    let page =
-        std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/design/views.md")).unwrap();
-    let page = page.to_lowercase();
-    for (name, states) in [&QUICK[..], &SLOW, &LONG, &ORDINARY].concat() {
-        let row = format!("| `{name}` | {} | {states} |", world(name).about());
-        assert!(page.replace(',', "").contains(&row.replace(',', "")), "docs/design/views.md lacks: {row}");
+    let page = pages::read("docs/design/views.md").to_lowercase();
+    for name in BUILT_IN.iter().filter_map(|(name, _)| name.strip_prefix("views-")) {
+        assert!(page.contains(&format!("`{name}`")), "docs/design/views.md lacks the world {name}");
     }
     for part in Part::of_views() {
         for words in part.theorems().chain(part.assumptions()) {
@@ -94,66 +33,118 @@ fn the_manual_has_each_world_and_theorem() {
     }
 }
 
-fn walk(seeds: std::ops::Range<u64>) {
-    for world in ViewWorld::for_walks() {
-        world.walk(seeds.clone(), None).unwrap_or_else(|story| panic!("{}:\n{story}", world.name()));
+/// Returns the first violation that random runs with fixed seeds find within this number of states.
+fn hunted(scenario: &Scenario, states: usize) -> Option<String> {
+    let mut hunt = Hunt::new(scenario, &[]).unwrap();
+    let story = hunt.advance(states, &mut || true).first()?.story.as_ref().unwrap();
+    Some(format!("{} {}\n{}", story.property, story.complaint, story.steps()))
+}
+
+fn walk(states: usize) {
+    for name in WALKS {
+        if let Some(story) = hunted(&own_world(name), states) {
+            panic!("{name}: {story}");
+        }
     }
 }
 
 #[test]
-fn random_runs_hold_and_take_each_action_of_the_specification() {
-    let taken = world("walk-shard").walk(0..100, None).unwrap().actions;
-    assert_eq!(1 + taken.len(), Part::of_views()[0].obligations().len() / 2, "{taken:?}");
+#[ignore = "slow"]
+fn random_runs_hold() {
+    walk(500);
+}
+
+#[test]
+#[ignore = "long: 400 s"]
+fn more_random_runs_hold() {
+    walk(15_000);
 }
 
 #[test]
 #[ignore = "slow"]
-fn random_runs_with_handovers_hold() {
-    walk(0..300);
+fn the_worlds_take_each_action_of_the_specification() {
+    let mut taken = std::collections::BTreeSet::new();
+    for name in ["views-joining", "views-power", "views-rivals"] {
+        let world = World::new(built_in(name)).unwrap();
+        world.search().max_states(5_000).run().unwrap();
+        taken.extend(world.taken_actions());
+    }
+    assert_eq!(1 + taken.len(), Part::of_views()[0].obligations().len() / 2, "{taken:?}");
 }
 
-#[test]
-#[ignore = "long: 120 s"]
-fn more_random_runs_hold() {
-    walk(0..4000);
-}
-
-fn is_found(mistake: Mistake, name: &str, why: &str) {
-    let story = world(name).explore(Some(mistake)).expect_err("the seeded fault is found");
-    assert!(story.why.contains(why), "{mistake:?}:\n{story}");
+fn is_found(mistake: Mistake, scenario: Scenario, property: &str) {
+    let world = World::new(Scenario { mistake: Some(mistake), ..scenario }).unwrap();
+    let wanted = world.all_properties().into_iter().filter(|it| it.name() == property);
+    let report = world.search().only(wanted).stop_at_violation().run().unwrap();
+    assert!(report.counterexample(property).is_some(), "{mistake:?} does not violate {property}");
 }
 
 #[test]
 fn the_seeded_faults_of_the_gate_are_found() {
-    is_found(Mistake::ReadsSkipGate, "reads", LOST);
-    is_found(Mistake::DeposedMasterAnswers, "reads", LOST);
-    is_found(Mistake::OutsiderShowsData, "reads", "shows data that lacks an answered write");
-    is_found(Mistake::SkipsOwnFile, "gate", NOT_ALLOWED);
-    is_found(Mistake::ConfirmsBeforeFile, "gate", NOT_ALLOWED);
-    is_found(Mistake::CountsOtherView, "ballot", NOT_ALLOWED);
-    is_found(Mistake::ConfirmsAfterPromise, "ballot", NOT_ALLOWED);
-    is_found(Mistake::ConfirmsWithoutBootId, "power-without-boot-id", NOT_ALLOWED);
-    is_found(Mistake::AddsLaggingCopy, "joining", NOT_ALLOWED);
-    is_found(Mistake::OutsiderStands, "joining", NOT_ALLOWED);
-    is_found(Mistake::NameSurvivesDump, "joining", NOT_ALLOWED);
-    is_found(Mistake::NameSurvivesPowerLoss, "power", NOT_ALLOWED);
-    is_found(Mistake::HalfIsQuorum, "four-voters", NOT_ALLOWED);
+    for (mistake, world, property) in [
+        (Mistake::SkipsOwnFile, "views-gate", "S44"),
+        (Mistake::ConfirmsBeforeFile, "views-gate", "S46"),
+        (Mistake::CountsOtherView, "views-ballot", "S46"),
+        (Mistake::ConfirmsAfterPromise, "views-ballot", "S46"),
+        (Mistake::ConfirmsWithoutBootId, "views-power-without-boot-id", "S46"),
+        (Mistake::ConfirmsFromMemory, "views-memory", "S46"),
+        (Mistake::AddsLaggingCopy, "views-joining", "S46"),
+        (Mistake::OutsiderStands, "views-joining", "S46"),
+        (Mistake::NameSurvivesPowerLoss, "views-power", "S46"),
+        (Mistake::HalfIsQuorum, "views-four-voters", "S46"),
+        (Mistake::IgnoresAccepted, "views-rivals", "S46"),
+        (Mistake::ElectedAfterConsent, "views-first-view", "S45"),
+    ] {
+        is_found(mistake, built_in(world), property);
+    }
 }
 
 /// Tests of real nodes find the other three, in `harness/tests/linearizable`.
 #[test]
 #[ignore = "slow"]
 fn the_other_seeded_faults_are_found() {
-    is_found(Mistake::NameSurvivesCut, "cut", LOST);
-    is_found(Mistake::TrustsBootId, "cut", LOST);
-    is_found(Mistake::StandsWithBootId, "master-syncs", "has lost the name of its copy");
-    is_found(Mistake::ConfirmsFromMemory, "memory", NOT_ALLOWED);
-    is_found(Mistake::ReadHasNoMark, "reads", "a reply lacks a write");
-    is_found(Mistake::IgnoresAccepted, "rivals", NOT_ALLOWED);
-    is_found(Mistake::MemberLoadsDump, "recovery", "does not recover");
-    is_found(Mistake::ElectedAfterConsent, "first-view", "by the ordinary rules");
-    let story = world("walk-handovers").walk(0..2000, Some(Mistake::TakesSlotsOfTable)).unwrap_err();
-    assert!(story.why.contains("does not recover"), "{story}");
+    for (mistake, world, property) in [
+        (Mistake::ReadsSkipGate, "views-reads", "S44"),
+        (Mistake::ReadHasNoMark, "views-reads", "S21"),
+        (Mistake::DeposedMasterAnswers, "views-reads", "S44"),
+        (Mistake::OutsiderShowsData, "views-reads", "S44"),
+        (Mistake::NameSurvivesDump, "views-joining", "S46"),
+        (Mistake::NameSurvivesCut, "views-cut", "S44"),
+        (Mistake::TrustsBootId, "views-cut", "S44"),
+        (Mistake::StandsWithBootId, "views-master-syncs", "S45"),
+    ] {
+        is_found(mistake, built_in(world), property);
+    }
+    is_found(Mistake::MemberLoadsDump, own_world("last-member"), "L13");
+    is_found(Mistake::TakesSlotsOfTable, own_world("late-table"), "L13");
+}
+
+/// The operator gives the guarantee up here: the replica is no member, and takes over.
+#[test]
+fn a_takeover_by_an_outsider_loses_a_write() {
+    let changes = "operator = [{ script = ['RA?: FAILOVER TAKEOVER'] }]\nstreams.writes = 2\nfaults.early_ballots = 0\n\
+                   options = { first_views = 'alone', instant = ['marks', 'names', 'files', 'calls', 'heartbeats'] }";
+    let e = explore(like("reads", changes));
+    let story = e.transcript("S21");
+    assert!(story.contains("FAILOVER TAKEOVER") && story.contains("answers"), "{story}");
+}
+
+#[test]
+fn a_world_says_what_it_lacks_for_views() {
+    for (like, changes, why) in [
+        ("gossip-2", "options.instant = ['calls']", "`instant` wants `cluster-linearizable = true`"),
+        ("gossip-2", "faults.early_ballots = 1", "`cluster-linearizable = true`"),
+        ("gossip-2", "expect.S44 = 'holds'", "add `cluster-linearizable = true`"),
+        ("views-gate", "rules = 'valkey_9_1'", "`rules = \"hardened\"` at all nodes"),
+        ("views-gate", "operator = [{ script = ['A -> W: MOVE 0'] }]", "ATOMIC behind each MOVE"),
+        ("views-gate", "expect.S19 = 'holds'", "use S21 and S44"),
+        ("views-gate", "expect.S6m = 'holds'", "use S6"),
+        ("views-switched-off", "expect.S46 = 'holds'", "the budget `ballots`"),
+    ] {
+        let world = Scenario::parse(&format!("like = '{like}'\n{changes}")).and_then(World::new);
+        let error = world.err().unwrap_or_else(|| panic!("{changes} is accepted"));
+        assert!(error.0.contains(why), "{changes}: {error}");
+    }
 }
 
 #[test]

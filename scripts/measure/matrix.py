@@ -140,11 +140,11 @@ def linearizable(programs: Programs) -> Blocks:
 
 
 def linearizable_row(programs: Programs) -> tuple[list[str], list[str]]:
-    """These worlds excuse no loss, and take messages in one order."""
+    """These worlds excuse no loss, and follow one schedule."""
     cells = []
     for fault in FAULTS:
         output = run(programs.tool, "prove", "--world", f"ordinary-{fault}").output
-        states = int(re.findall(r"linearizable in all (\d+) states", output)[0])
-        cells.append(f"[no loss at all in a sample](../design/views.md#the-worlds): one order, {states:,} states")
+        states = int(re.findall(r"linearizable in a sample of (\d+) states", output)[0])
+        cells.append(f"[no loss at all in a sample](../design/views.md#the-worlds): one schedule, {states:,} states")
     start = [LINEARIZABLE, "Slotproof"]
     return start + cells, start + ["no loss at all in a sample"] * len(cells)

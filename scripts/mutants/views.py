@@ -8,7 +8,6 @@ The exit status is 1 if a survivor has no kind.
 """
 
 import os
-import re
 import subprocess
 import sys
 from collections import Counter
@@ -18,12 +17,21 @@ from changes import ROOT, Copy, set_limits
 from protocol import SURVIVES, names_of
 
 DRIVER = """//! Explores one world, and prints what is wrong in it and which mutants have run.
-use slotproof_model::check::views::ViewWorld;
+use slotproof_model::check::{scenario::Scenario, search::Hunt, world::World};
 fn main() {
     let name = std::env::args().nth(1).unwrap();
-    let world = ViewWorld::named(&name).unwrap();
-    let result = if name.starts_with("walk") { world.walk(0..300, None) } else { world.explore(None) };
-    println!("{}\\t{}", result.err().map(|it| it.why).unwrap_or_default(), slotproof_model::reached());
+    let violated = match std::fs::read_to_string(&name) {
+        Ok(text) => {
+            let mut hunt = Hunt::new(&Scenario::parse(&text).unwrap(), &[]).unwrap();
+            hunt.advance(10_000, &mut || true).first().map(|it| it.name.clone())
+        }
+        Err(_) => {
+            let world = World::new(Scenario::built_in(&format!("views-{name}")).unwrap()).unwrap();
+            let report = world.search().stop_at_violation().run().unwrap();
+            world.findings(&report).violations.first().map(|it| it.property.clone())
+        }
+    };
+    println!("{}\\t{}", violated.unwrap_or_default(), slotproof_model::reached());
 }
 """
 TABLE = ROOT / "proofs/views-mutants.tsv"
@@ -32,8 +40,8 @@ HEAD = "file\tfunction\tchange\tviolated property\tworld, or kind of survivor"
 FILES = ["view", "state", "gate", "ballots", "voters", "roles", "first", "guards", "step"]
 # The cheaper ones come first.
 WORLDS = ["four-voters", "ballot", "joining", "restart", "power", "walk-shard", "walk-handovers", "first-view"]
-WORLDS += ["power-without-boot-id", "rivals"]
-MAX_SECONDS = 40
+WORLDS += ["switched-off", "two-nodes", "reads", "cut", "recovery-from-power"]
+MAX_SECONDS = 90
 
 
 def main() -> None:
@@ -48,9 +56,10 @@ def main() -> None:
 
     def explore(mutant: int, world: str) -> tuple[str, set[int]]:
         program, env = copy.built / "examples/mutant", {"MUTANT": str(mutant)}
-        done = subprocess.run([program, world], env=env, capture_output=True, text=True, check=False)
+        name = ROOT / f"proofs/tests/views/{world}.toml" if world.startswith("walk") else world
+        done = subprocess.run([program, name], env=env, capture_output=True, text=True, check=False)
         why, _, reached = done.stdout.partition("\t")
-        return re.split(r" \(seed| at |:", why)[0], set(map(int, reached.split()))
+        return why, set(map(int, reached.split()))
 
     def result_of(mutant: int) -> tuple[str, str]:
         result, place = stored.get(names[mutant], (SURVIVES, ""))

@@ -43,8 +43,8 @@ pub(crate) struct Check {
     /// except for the long ones, which need --all.
     #[arg(value_name = "WORLDS")]
     scenarios: Vec<String>,
-    /// Take the built-in worlds of a family: gossip, failure-detection, slot-migration, failover, or the
-    /// first words of their names, such as atomic-valkey. The long ones need --all.
+    /// Take the built-in worlds of a family: gossip, failure-detection, slot-migration, failover,
+    /// linearizable, or the first words of their names, such as atomic-valkey. The long ones need --all.
     #[arg(long, value_name = "NAME", conflicts_with = "scenarios")]
     family: Option<String>,
     /// List the worlds, and do not run them.
@@ -177,6 +177,12 @@ fn all(args: &Check) -> Result<Exit, ScenarioError> {
     if scenarios.is_empty() {
         return Ok(Exit::Mistake);
     }
+    let changes_rules = args.rules.is_some() || !args.switch.is_empty() || !args.compare.is_empty();
+    if changes_rules && args.scenarios.is_empty() && args.family.is_none() {
+        // Only the hardened rules have views.
+        scenarios.retain(|s| !s.linearizable);
+    }
+    let wanted = scenarios.len();
     if let Some(rules) = &args.rules {
         for s in &mut scenarios {
             s.rules.clone_from(rules);
@@ -350,7 +356,7 @@ fn under_other_sets(
     states: usize,
     limits: &Limits,
 ) -> Result<Vec<Run>, ScenarioError> {
-    if !args.all || args.rules.is_some() {
+    if !args.all || args.rules.is_some() || scenario.linearizable {
         return Ok(Vec::new());
     }
     let limits = for_other_rules(limits, states);

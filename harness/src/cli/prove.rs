@@ -5,8 +5,11 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
 use slotproof::lab::solver::Solver;
+use slotproof::report::check::limits::Limits;
+use slotproof::report::check::{Method, Run, Status};
+use slotproof_model::check::language::VIEWS;
+use slotproof_model::check::scenario::{BUILT_IN, Evidence, Scenario};
 use slotproof_model::check::spec::{Part, RoleSearch};
-use slotproof_model::check::views::ViewWorld;
 use slotproof_model::mutation::Mutation;
 use slotproof_model::views::Mistake;
 
@@ -20,6 +23,10 @@ const LIMITS: [&str; 2] = [
     "It is assumed, and only tested, that the server's streams and files carry each write whole and in order.",
     "Without cluster-linearizable, a failover or a restart within one shard can still lose writes. A read at a replica may be old.",
 ];
+
+/// The worlds that the whole proof compares with the specification of the views. The others would take minutes each.
+const COMPARED_WORLDS: [&str; 8] =
+    ["gate", "ballot", "two-views", "four-voters", "three-members", "joining", "restart", "power"];
 
 /// Prove theorems about the specifications of the hand-over and of a linearizable shard, and check the code of the node against them.
 #[derive(Args, Debug)]
@@ -39,7 +46,7 @@ pub(crate) struct Prove {
     disturbances: u8,
     /// Explore only this world of a linearizable cluster, such as gate. A wrong name lists them all.
     #[arg(long, value_name = "NAME", value_parser = world, conflicts_with_all = ["only", "solver", "fault", "disturbances"])]
-    world: Option<ViewWorld>,
+    world: Option<Box<Scenario>>,
     /// Give the nodes of that world this seeded fault, such as ConfirmsBeforeFile, and print the run that it breaks.
     #[arg(long, value_name = "NAME", requires = "world", value_parser = mistake)]
     mistake: Option<Mistake>,
@@ -60,9 +67,10 @@ fn fault(name: &str) -> Result<Mutation, &'static str> {
         .map_err(|_| "there is no such seeded fault: proofs/results/rules.md names them")
 }
 
-fn world(name: &str) -> Result<ViewWorld, String> {
-    let names = Vec::from_iter(ViewWorld::all().iter().map(ViewWorld::name)).join(", ");
-    ViewWorld::all().iter().find(|it| it.name() == name).copied().ok_or(format!("the worlds are {names}"))
+fn world(name: &str) -> Result<Box<Scenario>, String> {
+    let names = Vec::from_iter(BUILT_IN.iter().filter_map(|(name, _)| name.strip_prefix(VIEWS))).join(", ");
+    let name = format!("{VIEWS}{}", name.trim_start_matches(VIEWS));
+    Scenario::built_in(&name).map(Box::new).map_err(|_| format!("the worlds are {names}"))
 }
 
 pub(super) fn mistake(name: &str) -> serde_json::Result<Mistake> {
@@ -70,8 +78,12 @@ pub(super) fn mistake(name: &str) -> serde_json::Result<Mistake> {
 }
 
 pub(crate) fn run(args: &Prove) -> Exit {
-    if let Some(world) = args.world {
-        return if views(&[world], args.mistake) { Exit::Success } else { Exit::Failure };
+    if let Some(world) = &args.world {
+        let tell = |(verdict, notes): (String, Vec<String>)| {
+            [verdict].iter().chain(&notes).for_each(|line| out::line(format_args!("   {line}")));
+        };
+        let holds = in_parallel(&[Scenario { mistake: args.mistake, ..*world.clone() }], explore_views, tell);
+        return if holds { Exit::Success } else { Exit::Failure };
     }
     match args.write.as_deref().map_or_else(|| prove(args), |directory| write(directory).map(|()| true)) {
         Ok(true) => Exit::Success,
@@ -256,19 +268,38 @@ fn refinement_of_views(disturbances: u8) -> bool {
     out::line(
         "The cores and gates of small linearizable clusters are compared with the specification of the views.",
     );
-    let compared = ViewWorld::all().iter().filter(|world| world.is_compared()).copied();
-    views(&Vec::from_iter(compared.take(if disturbances == 0 { 1 } else { usize::MAX })), None)
+    let names = &COMPARED_WORLDS[..if disturbances == 0 { 1 } else { COMPARED_WORLDS.len() }];
+    let explore = |name: &&str| explore_views(&*world(name)?).map(|(verdict, _)| verdict);
+    let assumed = "a stream continues only from a prefix, files keep what the system has promised, and nobody sends TAKEOVER. With --world, a verdict lists all that its world leaves out";
+    each(names, explore, assumed)
 }
 
-fn views(worlds: &[ViewWorld], mistake: Option<Mistake>) -> bool {
-    let explore = |world: &ViewWorld| {
-        let name = format!("{} ({})", world.name(), world.about());
-        let found = world.explore(mistake).map_err(|story| format!("{name} is BROKEN:\n{story}"))?;
-        let follows = if world.is_compared() { ", and each step follows the specification" } else { "" };
-        Ok(format!("{name}: each reply is linearizable in all {} states{follows}", found.states))
+/// Explores a linearizable world. Returns its verdict, and what was assumed or not tried.
+fn explore_views(scenario: &Scenario) -> Result<(String, Vec<String>), String> {
+    let name =
+        format!("{} ({})", scenario.name.trim_start_matches(VIEWS), scenario.about.trim_end_matches('.'));
+    let limits = Limits { first_violation: true, ..Limits::default() };
+    let run =
+        Run::new(scenario, &[], Method::threads(1), &limits, |_| {}).map_err(|e| format!("{name}: {e}"))?;
+    if let Some(story) = run.findings.violations.first() {
+        return Err(format!("{name} is BROKEN:\n{}\n{}", story.complaint, story.steps()));
+    }
+    let notes = Vec::from_iter(run.notes().iter().map(|(label, text)| format!("{label}: {text}")));
+    if run.status != Status::AsExpected {
+        return Err(format!("{name} is {}:\n   {}", run.status, notes.join("\n   ")));
+    }
+    let (states, sampled_by) = (run.findings.states, run.findings.sampled_by.join(", "));
+    let extent = match run.findings.evidence {
+        Evidence::Explored => format!("all {states} states"),
+        _ => format!("a sample of {states} states ({sampled_by})"),
     };
-    let assumed = "a stream continues only from a prefix, files keep what the system has promised, and nobody sends TAKEOVER";
-    each(worlds, explore, assumed)
+    let holds = match run.findings.untried_parts.contains_key("S21") {
+        true => "the linearizable nodes get no request, and no property is violated",
+        false => "each reply is linearizable",
+    };
+    let follows =
+        if scenario.is_compared_with_views() { ", and each step follows the specification" } else { "" };
+    Ok((format!("{name}: {holds} in {extent}{follows}"), notes))
 }
 
 /// Prints the results of checks up to the first failure, or else with their assumptions.

@@ -48,6 +48,9 @@ pub const MEANINGS: &[(&str, &str)] = &[
     ("S41", "a slot stays open until its move ends"),
     ("S42", "a command takes effect or changes nothing"),
     ("S43", "a node keeps its promises for other inputs too"),
+    ("S44", "members keep each answered write"),
+    ("S45", "durable views decide who serves"),
+    ("S46", "nodes follow the specification of the views"),
     ("L1", "every slot gets one owner"),
     ("L2", "all nodes come to agree on owners and epochs"),
     ("L3", "masters get distinct config epochs"),
@@ -60,6 +63,7 @@ pub const MEANINGS: &[(&str, &str)] = &[
     ("L10", "every failure is detected"),
     ("L11", "a cluster with all its owners serves"),
     ("L12", "all nodes come to agree on members and roles"),
+    ("L13", "a linearizable shard serves again or says why not"),
 ];
 
 /// Each code with a clause that is true if the property is violated.
@@ -108,6 +112,9 @@ const VIOLATIONS: &[(&str, &str)] = &[
     ("S41", "the mark of an open slot is lost or wrong"),
     ("S42", "a command is refused wrongly or has a wrong effect"),
     ("S43", "a node breaks a promise for another input"),
+    ("S44", "a member lacks an answered write"),
+    ("S45", "a node loses or bypasses its view"),
+    ("S46", "a node departs from the specification of the views"),
     ("L1", "a slot ends with no owner or with several"),
     ("L2", "nodes disagree forever on owners or epochs"),
     ("L3", "two masters keep the same config epoch"),
@@ -120,6 +127,7 @@ const VIOLATIONS: &[(&str, &str)] = &[
     ("L10", "a failure is never detected"),
     ("L11", "a cluster with all its owners fails to serve"),
     ("L12", "nodes disagree forever on members or roles"),
+    ("L13", "a linearizable shard stays stopped without a reason"),
 ];
 
 const SUBJECT_PREFIX: &str = "the property that ";

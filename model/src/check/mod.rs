@@ -16,5 +16,4 @@ pub mod scenario;
 pub mod search;
 pub mod simulate;
 pub mod spec;
-pub mod views;
 pub mod world;

@@ -27,6 +27,7 @@ pub enum Impact {
 
 /// What a part of a client's output waits for. The default waits for nothing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "check", derive(serde::Serialize, serde::Deserialize))]
 pub struct Requirement {
     /// The group of the append-only file with the writes that it acknowledges.
     pub written: u64,
@@ -247,6 +248,7 @@ impl Progress {
 
 /// `min-replicas-to-write` and `min-replicas-max-lag`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct LeastReplicas {
     /// How many good replicas a write needs.
     pub count: i64,

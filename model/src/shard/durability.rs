@@ -59,7 +59,8 @@ impl Promise {
 }
 
 /// What a server knows of its append-only file. By default that is switched off.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]
 pub struct Log {
     /// Whether it is switched on.
@@ -156,6 +157,7 @@ impl Copies {
 
 /// How much of the stream of one connection with a master is durable at a replica.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "check", derive(serde::Serialize, serde::Deserialize))]
 pub struct DurableOffset {
     /// Groups, each with an offset that is durable with it.
     pending: VecDeque<(u64, i64)>,

@@ -94,6 +94,12 @@ impl Lineage {
         self.lacks_write
     }
 
+    /// Whether this replica has dropped its data for a dump, and has not loaded one since.
+    #[cfg(feature = "check")]
+    pub(crate) fn is_emptied(&self) -> bool {
+        self.following.is_some_and(|it| it.is_emptied)
+    }
+
     /// Returns the offset that this node announces on the bus, if its stream has `offset`.
     ///
     /// It is 0 if a replica has only a part of the data or of the writes, or data of another history than

@@ -91,7 +91,7 @@ impl NodeState {
         self.comparison_mut().askers.insert(node);
     }
 
-    pub(super) fn owes_report(&self) -> bool {
+    pub(crate) fn owes_report(&self) -> bool {
         self.comparison.as_ref().is_some_and(|it| !it.askers.is_empty())
     }
 

@@ -17,6 +17,7 @@ const MAX_MARKS: usize = 4096;
 
 /// What the gate needs of the core. The default is that of a node outside a linearizable shard.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "check", derive(serde::Serialize, serde::Deserialize))]
 pub struct Duty {
     view: Option<Stamp>,
     copy: u64,
@@ -39,6 +40,7 @@ pub struct Duty {
 
 /// What a replica adds to its acknowledgement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Confirmation {
     /// The latest view that it knows.
     pub view: Stamp,
@@ -90,6 +92,7 @@ impl Duty {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "check", derive(serde::Serialize, serde::Deserialize))]
 struct Mark {
     number: u64,
     /// The offset of its first byte, and the group of the last write before it.
@@ -99,6 +102,7 @@ struct Mark {
 
 /// The marks of a master, and what the members have confirmed of them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "check", derive(serde::Serialize, serde::Deserialize))]
 pub struct Gate {
     duty: Duty,
     /// The marks that have not passed, oldest first.
@@ -296,6 +300,7 @@ impl Gate {
 
 /// What a replica has confirmed on one connection with its master.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "check", derive(serde::Serialize, serde::Deserialize))]
 pub struct Confirmer {
     safe: DurableOffset,
     last: Option<Confirmation>,

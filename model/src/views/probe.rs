@@ -1,5 +1,6 @@
 //! What the checker reads of the views.
 
+use crate::effect::job::JobEffect;
 use crate::state::NodeState;
 use crate::types::id::NodeId;
 use crate::types::slot::Slot;
@@ -26,6 +27,17 @@ impl NodeState {
         Some(Vote { view: &record.view, promised: record.promised, accepted: record.accepted.as_ref() })
     }
 
+    pub(crate) fn votes(&self) -> impl Iterator<Item = Vote<'_>> {
+        self.views.iter().flat_map(|views| views.records.keys()).filter_map(|shard| self.vote_about(*shard))
+    }
+
+    /// Returns the status with which I would answer the PONG of each peer.
+    pub(crate) fn statuses_for_peers(&self) -> Vec<JobEffect> {
+        let mut node = self.clone();
+        self.others().into_iter().for_each(|peer| node.view_hears_pong(peer));
+        node.scratch.jobs.effects
+    }
+
     /// Returns the replicas for which my ballot waits.
     pub(crate) fn awaited_copies(&self) -> &[NodeId] {
         self.views.as_ref().and_then(|views| views.standing.as_ref()).map_or(&[], |it| &it.plan.adds)
@@ -37,14 +49,6 @@ impl NodeState {
 
     pub(crate) fn is_volatile(&self) -> bool {
         self.views.as_ref().is_some_and(|views| views.boot == Some(0))
-    }
-
-    /// Whether I have restarted, and lack the report of this member about this view.
-    pub(crate) fn lacks_report(&self, node: NodeId, view: &View) -> bool {
-        self.is_unproven()
-            && self.shard_view() == Some(view)
-            && self.members_ahead().any(|id| id == node)
-            && self.report_of(&node).is_none_or(|it| it.of != view.stamp)
     }
 
     pub(crate) fn copy_has(&self, slot: Slot) -> bool {

@@ -10,7 +10,7 @@ pub(super) const MAX_KNOWN: usize = 4;
 
 impl NodeState {
     /// Whether I have a reason to send my status.
-    pub(super) fn speaks_of_views(&self) -> bool {
+    pub(crate) fn speaks_of_views(&self) -> bool {
         self.views
             .as_ref()
             .is_some_and(|it| it.is_wanted || !it.consents.is_empty() || it.live().next().is_some())

@@ -252,7 +252,7 @@ impl Watch {
             let confirmed = standing.plan.adds.iter().filter_map(|id| newcomer(facts.gate, view, *id));
             inputs.extend(
                 confirmed
-                    .filter(|(_, offset)| *offset >= standing.fence)
+                    .filter(|(_, offset)| *offset >= standing.fence || mistake!(views, AddsLaggingCopy))
                     .map(|(it, offset)| Input::CaughtUp(it, offset)),
             );
             return inputs.extend((now - self.since > CATCH_UP_MS).then_some(Input::Impatient));

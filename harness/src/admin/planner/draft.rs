@@ -208,6 +208,8 @@ impl<'a> Draft<'a> {
             client_kinds: Vec::new(),
             streams: None,
             mutation: None,
+            linearizable: false,
+            mistake: None,
         }
     }
 

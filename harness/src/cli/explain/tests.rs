@@ -43,9 +43,11 @@ fn every_number_in_the_workspace_has_an_entry() {
 }
 
 fn is_judged_if_named(code: &str) -> bool {
-    let scenario = Scenario::parse(&format!("like = 'fd-3-crash'\n[expect]\n{code} = 'holds'"));
-    let world = scenario.and_then(slotproof_model::check::world::World::new);
-    world.is_ok_and(|world| world.all_properties().iter().any(|it| it.name() == code))
+    ["fd-3-crash", "views-gate"].into_iter().any(|like| {
+        let scenario = Scenario::parse(&format!("like = '{like}'\n[expect]\n{code} = 'holds'"));
+        let world = scenario.and_then(slotproof_model::check::world::World::new);
+        world.is_ok_and(|world| world.all_properties().iter().any(|it| it.name() == code))
+    })
 }
 
 #[test]
@@ -159,7 +161,7 @@ fn every_key_and_every_world_is_explained() {
 
 #[test]
 fn pages_name_only_worlds_that_exist() {
-    let families = ["gossip-", "fd-", "migration-", "failover-", "hardened-", "mixed-", "liar-"];
+    let families = ["gossip-", "fd-", "migration-", "failover-", "hardened-", "mixed-", "liar-", "views-"];
     for word in [HAZARDS, FINDINGS, PROPERTIES].iter().flat_map(|page| page.split('`').skip(1).step_by(2)) {
         if families.iter().any(|f| word.starts_with(f)) && !word.contains(' ') {
             assert!(BUILT_IN.iter().any(|(name, _)| *name == word), "there is no world {word}");

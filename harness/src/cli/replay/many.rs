@@ -50,12 +50,13 @@ pub(super) fn run(args: &Replay, all: Vec<Servers>) -> Result<bool, Failure> {
 
 fn scenarios(args: &Replay) -> Result<Vec<Scenario>, Failure> {
     let given = args.worlds.clone().filter(|names| !names.is_empty());
+    let is_named = given.is_some();
     let names = given.unwrap_or_else(|| BUILT_IN.iter().map(|(name, _)| name.to_string()).collect());
     let mut all = Vec::new();
     for name in names {
         all.push(Scenario::parse(&text_of(&name)?).map_err(|e| format!("{name}: {e}"))?);
     }
-    all.retain(|scenario| scenario.name.starts_with(&args.only));
+    all.retain(|scenario| scenario.name.starts_with(&args.only) && (is_named || !scenario.linearizable));
     if all.is_empty() {
         return Err(format!("the name of no world begins with {:?}", args.only).into());
     }

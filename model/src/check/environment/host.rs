@@ -9,6 +9,7 @@ use serde::de::DeserializeOwned;
 use super::connections::Connection;
 use super::replication::{Data, Detail, Feed};
 use crate::config::Config;
+use crate::shard::durability::Fsync;
 use crate::state::{NodeState, Saved};
 use crate::types::address::Address;
 use crate::types::id::NodeId;
@@ -61,8 +62,12 @@ pub(crate) trait Host<K: Keys> {
     fn is_open(&self, s: &Self::State, node: usize, peer: usize) -> bool;
     /// Returns whether an append-only file becomes durable in a step of its own.
     fn may_lose_power(&self, s: &Self::State, node: usize) -> bool;
-    /// Whether the nodes have the default of `appendfsync`, and not `everysec`.
-    fn masters_sync(&self, s: &Self::State) -> bool;
+    /// Returns the directive `appendfsync` of the nodes, if they have it.
+    fn appendfsync(&self, s: &Self::State) -> Option<Fsync>;
+    /// Returns whether an append-only file gets its writes in a step of its own, for which replies wait.
+    fn buffers_writes(&self, _: &Self::State) -> bool {
+        false
+    }
     /// Returns the time of a history that begins now.
     fn time(&self, s: &Self::State) -> u64;
 

@@ -6,6 +6,9 @@ use crate::check::scenario::{BUILT_IN, Family, FaultKind, Scenario, ScenarioErro
 /// The greatest distance at which two scenarios are called similar.
 const MAX_DISTANCE: usize = 2;
 
+/// The first word in the names of the built-in worlds with `cluster-linearizable`.
+pub const VIEWS: &str = "views-";
+
 impl Scenario {
     /// Reads the built-in scenario with this name.
     pub fn built_in(name: &str) -> Result<Self, ScenarioError> {
@@ -28,8 +31,8 @@ impl Scenario {
         all.retain(|it| family.is_none_or(|family| it.family == family));
         if all.is_empty() {
             return Err(ScenarioError(format!(
-                "no family {name:?}: there are gossip, failure-detection, slot-migration and failover, and the \
-                 first words of names, such as atomic-valkey"
+                "no family {name:?}: there are gossip, failure-detection, slot-migration, failover and \
+                 linearizable, and the first words of names, such as atomic-valkey"
             )));
         }
         Ok(all)
@@ -57,7 +60,9 @@ impl Scenario {
             let differences = other.counts().into_iter().zip(&counts).map(|(a, b)| a.abs_diff(*b));
             is_other.then(|| (differences.sum::<usize>(), other.rules != self.rules))
         };
-        let all = BUILT_IN.iter().filter_map(|(name, _)| Some((distance(name)?, *name)));
+        // A linearizable world takes its first steps while it is read.
+        let all = BUILT_IN.iter().filter(|(name, _)| name.starts_with(VIEWS) == self.linearizable);
+        let all = all.filter_map(|(name, _)| Some((distance(name)?, *name)));
         // Of equally similar worlds, one with the same rules comes first. Among these, the one with the
         // shortest name is usually the plainest.
         all.min_by_key(|(distance, name)| (*distance, name.len()))
@@ -78,7 +83,7 @@ impl Scenario {
         ];
         for (kind, budgets) in self.faults.kinds() {
             counts.push(match kind {
-                FaultKind::MoreElections => 0,
+                _ if kind.is_limit() => 0,
                 FaultKind::Death => budgets.times() + self.nodes.iter().filter(|n| n.down).count(),
                 _ => budgets.times(),
             });

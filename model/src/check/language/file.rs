@@ -84,6 +84,9 @@ impl<'a> File<'a> {
     /// Adds to a scenario what a file says and [`Scenario`] has no field for.
     pub(super) fn complete(&self, scenario: &mut Scenario) {
         scenario.spell_out_promises();
+        if scenario.linearizable {
+            scenario.streams.get_or_insert_default();
+        }
         if self.is_settled {
             *scenario = scenario.clone().with_settled_start();
         }

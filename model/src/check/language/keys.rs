@@ -14,6 +14,7 @@ const SOURCE: &str = concat!(
     include_str!("../scenario/directives.rs"),
     include_str!("../scenario/faults.rs"),
     include_str!("../scenario/kinds.rs"),
+    include_str!("../scenario/linearizable.rs"),
     include_str!("../scenario/node.rs"),
     include_str!("../scenario/script.rs"),
     include_str!("../scenario/streams.rs"),
@@ -74,6 +75,7 @@ fn value(kind: &str) -> String {
         "u8" | "u16" | "u64" | "usize" => "a number".into(),
         "Budgets" => "a number, a table, or a list of tables".into(),
         "Initially" => "\"yes\", \"no\" or \"either\"".into(),
+        "Mistake" => value("String"),
         "NeverExpect" => value("Expect"),
         "BTreeSet<String>" => value("Vec<String>"),
         _ => match (inner("Option<"), inner("Vec<")) {
@@ -237,7 +239,7 @@ fn fields(table: &'static str, body: &str) -> Vec<Key> {
 fn default_option(name: &str) -> Option<&'static str> {
     let (_, defaults) = SOURCE.split_once("impl Default for Options {")?;
     let value = defaults.split_once(&format!("\n            {name}: "))?.1.split_once(",\n")?.0;
-    (value != "None").then_some(value)
+    (value != "None" && !value.contains("::")).then_some(value)
 }
 
 #[cfg(test)]
@@ -257,11 +259,12 @@ mod tests {
             let key = keys().into_iter().find(|key| key.table == table && key.name == name);
             key.expect("a key").value()
         };
-        let families = "\"gossip\", \"failure-detection\", \"slot-migration\" or \"failover\"";
+        let families =
+            "\"gossip\", \"failure-detection\", \"slot-migration\", \"failover\" or \"linearizable\"";
         assert_eq!(value("a scenario", "family"), families);
         assert!(value("a scenario", "mutation").contains("\"no_collision_resolution\", "));
         assert_eq!(value("a scenario", "untried"), "a list of texts, like [\"A\"]");
-        assert_eq!(value("[[client]]", "does"), "a list of \"write\" or \"delete\"");
+        assert_eq!(value("[[client]]", "does"), "a list of \"write\", \"delete\" or \"read\"");
         assert_eq!(value("[[reach]]", "expect"), "\"yes\" or \"no\"");
         assert_eq!(value("[[never]]", "expect"), "\"holds\" or \"violated\"");
         assert_eq!(value("a scenario", "expect"), "a table");

@@ -9,5 +9,6 @@ mod read;
 mod versions;
 mod write;
 
+pub use built_in::VIEWS;
 pub use keys::{Key, explain, keys, script_lines};
 pub use versions::{VERSION, current_name};

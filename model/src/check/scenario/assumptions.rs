@@ -106,11 +106,29 @@ impl Assumption {
             applies: |s| !s.faults.permanent_partitions.is_empty(),
         },
         Self {
+            name: "the time limits of views end when no message, stream or file can go on",
+            dropped_by: Some("`early_ballots`"),
+            meaning: "A real master drops a member after 0.6 s without its confirmation, however slow that member is",
+            needs: "`cluster-linearizable`",
+            applies: |s| s.linearizable && s.faults.early_ballots.is_empty(),
+        },
+        Self {
+            name: "the lease of a replica ends before the next view is chosen",
+            dropped_by: None,
+            meaning: "A world has no clock. `proofs/tests/time_limits.rs` has a small model of the lease",
+            needs: "`cluster-linearizable`, a key and a replica",
+            applies: |s| s.linearizable && !s.keys.is_empty() && has_replica(s),
+        },
+        Self {
             name: "nodes do not lie",
             dropped_by: Some("`mutation`"),
             meaning: "Each node follows its rules, and no stranger writes to the bus",
             needs: "any nodes",
-            applies: |s| s.mutation.is_none() && s.nodes.iter().all(|node| node.mutation.is_none()),
+            applies: |s| {
+                s.mutation.is_none()
+                    && s.mistake.is_none()
+                    && s.nodes.iter().all(|node| node.mutation.is_none())
+            },
         },
         Self {
             name: "runs are fair, so faults stop and each due step happens",

@@ -131,6 +131,17 @@ impl Scenario {
                     .into(),
             );
         }
+        if self.linearizable && self.faults.late_calls.is_empty() && !self.has_handovers() {
+            all.push(
+                "a call about views that overtakes another; add `--sweep late_calls=0..1` to try it".into(),
+            );
+        }
+        if self.most_ballots().is_some() {
+            let most = self.faults.ballots.times();
+            all.push(format!(
+                "more than {most} ballots for a failure or a new member; remove `ballots` to try them"
+            ));
+        }
         // If no run repeats an election, a greater number of them changes nothing.
         let elections = self.faults.more_elections.0.as_slice();
         if let [first, others @ ..] = elections

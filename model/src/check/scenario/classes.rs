@@ -123,8 +123,10 @@ impl Scenario {
         ];
         let capacities = ["epoch_capacity", "link_capacity", "offset_capacity", "stray_capacity"];
         let settings = [
+            "all_sync",
             "allow_replica_migration",
             "files",
+            "first_views",
             "masters_sync",
             "replica_validity_factor",
             "require_full_coverage",
@@ -151,6 +153,10 @@ impl Scenario {
                 "other orders of calls and routine heartbeats; add `--sweep one_order=true,false`"),
             row("one_at_a_time").omits(one_at_a_time,
                 "races of commands, requests and faults with messages; add `--sweep one_at_a_time=true,false`"),
+            row("instant").omits(!self.options.instant.is_empty(), format!(
+                "races with the steps that take no time here ({}); remove them from `instant` to try them",
+                self.instant_steps()
+            )),
             row("two_links").omits(!two_links,
                 "messages that overtake others on a second connection; remove `two_links = false` to try them"),
             row("update_at_once").omits(update_at_once,
@@ -221,7 +227,11 @@ impl Scenario {
             .then_some(self.options.migration_writes);
         vec![
             row("most_faults", "faults in one run", self.options.most_faults),
-            row("writes", "writes of clients", of_streams),
+            row(
+                "writes",
+                if self.linearizable { "requests of clients" } else { "writes of clients" },
+                of_streams,
+            ),
             row("migration_writes", "writes of clients", of_jobs),
         ]
     }

@@ -11,7 +11,7 @@ pub struct ClientSpec {
     /// The number of clients of this kind.
     #[serde(default = "one")]
     pub count: usize,
-    /// What the clients do: `write` and `delete`. The default is both.
+    /// What the clients do: `write` and `delete`, and with `cluster-linearizable` also `read`. The default is all of them.
     pub does: Option<Vec<Does>>,
     /// The keys that the clients change. The default is all keys.
     pub keys: Option<Vec<String>>,
@@ -35,6 +35,8 @@ pub enum Does {
     Write,
     /// The client deletes a key.
     Delete,
+    /// The client reads a key at a master. Other worlds judge each state by what its nodes would answer.
+    Read,
 }
 
 /// A redirection that a client follows.
@@ -63,6 +65,7 @@ pub(crate) struct Client {
 pub(crate) struct Conduct {
     pub(crate) writes: bool,
     pub(crate) deletes: bool,
+    pub(crate) reads: bool,
     pub(crate) follows_ask: bool,
     pub(crate) follows_moved: bool,
 }
@@ -103,6 +106,7 @@ impl Scenario {
         let conduct = Conduct {
             writes: does(Does::Write),
             deletes: does(Does::Delete),
+            reads: does(Does::Read) && self.linearizable,
             follows_ask: follows(Follows::Ask),
             follows_moved: follows(Follows::Moved) && at != everywhere,
         };

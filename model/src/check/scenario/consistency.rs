@@ -88,6 +88,7 @@ impl Scenario {
         self.check_start()?;
         self.check_split_votes()?;
         self.check_directives()?;
+        self.check_linearizable()?;
         self.check_streams()?;
         self.check_jobs()?;
         self.forgotten.iter().try_for_each(|n| self.position(n).map(drop))?;

@@ -44,6 +44,8 @@ pub struct DirectiveSpec {
     /// These nodes have a settled start, as all nodes have with `settled = true` above the first table. The
     /// default is false.
     pub settled: Option<bool>,
+    /// False starts these nodes with `cluster-linearizable no`, in a world that has that key.
+    pub linearizable: Option<bool>,
 }
 
 impl Scenario {
@@ -144,7 +146,7 @@ impl Scenario {
         Ok(())
     }
 
-    fn directive<T>(&self, node: usize, value: impl Fn(&DirectiveSpec) -> Option<T>) -> Option<T> {
+    pub(super) fn directive<T>(&self, node: usize, value: impl Fn(&DirectiveSpec) -> Option<T>) -> Option<T> {
         let name = &self.nodes.get(node)?.name;
         self.directives.iter().rev().filter(|table| table.nodes.contains(name)).find_map(value)
     }

@@ -62,7 +62,8 @@ impl Scenario {
             }
             "L7" if self.forgotten.is_empty() => "a node to be forgotten: the key `forgotten` names it",
             _ => match self
-                .lacks_for_streams(property)
+                .lacks_for_views(property)
+                .or_else(|| self.lacks_for_streams(property))
                 .or_else(|| self.lacks_for_reads(property))
                 .or_else(|| self.lacks_for_promise(property))
             {

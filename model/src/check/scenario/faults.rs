@@ -138,9 +138,7 @@ impl Scenario {
         for (kind, budgets) in self.faults.kinds() {
             for spec in &budgets.0 {
                 let account = self.account(kind, spec, anyone)?;
-                // Without a budget the number of elections has no limit, so 0 is a budget too.
-                let counts = spec.times > 0 || kind == FaultKind::MoreElections;
-                all.extend(counts.then_some((account, spec.times)));
+                all.extend((spec.times > 0 || kind.is_limit()).then_some((account, spec.times)));
             }
         }
         for kind in self.given_faults() {

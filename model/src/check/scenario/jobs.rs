@@ -16,7 +16,7 @@ pub(super) const JOB_COMMANDS: [(&str, &str); 3] = [
 impl ScriptStep {
     /// Whether the step starts or cancels an atomic migration.
     pub(crate) fn is_job_command(&self) -> bool {
-        matches!(self, Self::Command { input: Input::Job(_), .. })
+        matches!(self, Self::Command { input: Input::Job(JobInput::Command { .. }), .. })
     }
 }
 

@@ -233,10 +233,10 @@ kinds! {
         .wants(Scenario::has_jobs, "an atomic migration")
         .not_tried(Scenario::has_redis_jobs, "a source that stalls at the beginning of its pause");
 
-    /// Calls of a hand-over that are held up, one at a time. Such a call arrives at any later moment or
+    /// Calls of a hand-over or of views that are held up, one at a time. Such a call arrives at any later moment or
     /// never, whatever has become of its sender. The fault strikes the sender.
     late_calls: LateCall = of_nodes("late call", "late calls")
-        .wants(Scenario::has_jobs, "an atomic migration")
+        .wants(|s| s.has_jobs() || s.linearizable, "an atomic migration, or `cluster-linearizable`")
         .not_tried(Scenario::has_handovers, "a call of a hand-over that arrives after its sender has gone on");
 
     /// Targets that refuse the key of a MIGRATE, as a node at its `maxmemory` does. The source keeps the
@@ -273,6 +273,27 @@ kinds! {
     host_failures: HostFailure = of_nodes("permanent failure of a host", "permanent failures of hosts")
         .steps(&["the host of {group} fails permanently"])
         .ends_node(End::ForGood);
+
+    /// Ballots that a member of a linearizable shard begins at any moment, as it would after a wrong suspicion or a
+    /// slow confirmation. Each drops one member, or keeps all and adds the replicas that read its stream.
+    early_ballots: EarlyBallot = of_nodes("early ballot", "early ballots")
+        .wants(|s| s.linearizable, "`cluster-linearizable = true`")
+        .not_tried(|s| s.linearizable, "a ballot whose time limit ends while messages, streams or files go on");
+
+    /// Ballots that the nodes of a linearizable shard may begin for a reason of their own, such as a failed master or
+    /// a replica that has caught up. Without this budget their number has no limit. With 0 there is none.
+    ballots: Ballot = of_nodes("ballot", "ballots");
+
+    /// Crashes after which the append-only file lacks the writes without fsync, although the machine has the same boot
+    /// id. The file ends within a write, or nothing shows the loss. The latter strikes only one of several members,
+    /// which has promised no ballot: nothing could show such a loss to a node that is or may be the only one.
+    cut_files: CutFile = of_nodes("cut file", "cut files")
+        .steps(&[
+            "{node} crashes, and its file loses the writes without fsync, which nothing shows",
+            "{node} crashes, and its file ends within the writes without fsync",
+        ])
+        .ends_node(End::Restarts)
+        .wants(|s| s.linearizable, "`cluster-linearizable = true`");
 }
 
 /// Returns whether a replica reads a stream that can break.
@@ -403,6 +424,11 @@ impl FaultKind {
     /// Returns whether one such fault strikes all nodes of its budget.
     pub(crate) fn is_of_group(self) -> bool {
         matches!(self, Self::Partition | Self::PermanentPartition | Self::HostCrash | Self::HostFailure)
+    }
+
+    /// Returns whether the budget limits something that nodes do by themselves, so that 0 is a budget too.
+    pub(crate) fn is_limit(self) -> bool {
+        matches!(self, Self::MoreElections | Self::Ballot)
     }
 
     /// Returns what the loss of a host is for each of its nodes. Other kinds stay as they are.

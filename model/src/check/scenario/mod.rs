@@ -16,6 +16,7 @@ mod fields;
 mod jobs;
 mod key;
 mod kinds;
+mod linearizable;
 mod node;
 mod options;
 mod promises;
@@ -34,6 +35,7 @@ use super::questions::{NeverSpec, ReachSpec};
 use crate::mutation::Mutation;
 use crate::rules::Rules;
 use crate::types::id::{NODE_ID_LEN, NodeId};
+use crate::views::Mistake;
 
 pub use assumptions::Assumption;
 pub(crate) use bounds::MESSAGE_MILLIS;
@@ -51,6 +53,7 @@ pub(super) use fields::{from_table, is_default};
 pub use key::{Initially, KeySpec};
 pub use kinds::Faults;
 pub(crate) use kinds::{End, FaultKind, Incident, Suspicion};
+pub use linearizable::{FirstViews, Instant};
 pub use node::{Belief, DiskSpec, ElectionSpec, FailoverPart, NodeSpec};
 pub use options::Options;
 pub(crate) use script::{MoveKind, ProcessCommand, Refusal, ScriptStep};
@@ -97,6 +100,10 @@ pub struct Scenario {
     /// The rules of all nodes that have no `rules` of their own.
     #[serde(default = "redis_7_0")]
     pub rules: String,
+    /// The nodes have the directive `cluster-linearizable yes`, which needs the hardened rules. Views choose the
+    /// masters then, clients also read, and each reply waits for the gate. Such a world always has `[streams]`.
+    #[serde(default, rename = "cluster-linearizable", skip_serializing_if = "is_default")]
+    pub linearizable: bool,
     /// Switches that differ from the set of rules named in `rules`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub switches: BTreeMap<String, bool>,
@@ -161,6 +168,10 @@ pub struct Scenario {
     /// A fault that is seeded into the protocol: one of its rules is broken on purpose.
     #[serde(default, skip_serializing_if = "is_default")]
     pub mutation: Option<Mutation>,
+    /// A fault that is seeded into the rules of `cluster-linearizable`, such as `ConfirmsBeforeFile`. A wrong
+    /// name lists them all.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub mistake: Option<Mistake>,
 }
 
 fn redis_7_0() -> String {
@@ -179,6 +190,8 @@ pub enum Family {
     SlotMigration,
     /// Elections, and who has the slots and the data of a failed master afterwards.
     Failover,
+    /// The views and the gate of `cluster-linearizable`.
+    Linearizable,
 }
 
 /// An operator.

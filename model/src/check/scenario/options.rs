@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::{FirstViews, Instant};
+
 /// Abstractions and capacities of a world.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
@@ -141,6 +143,13 @@ pub struct Options {
     /// The greatest number of faults in one run, of all kinds together. Each kind keeps its own budget too.
     /// Repeated elections and lost replies of MIGRATE do not count. The default is no such limit.
     pub most_faults: Option<u8>,
+    /// How far a world with `cluster-linearizable` has come at its start. With `ready`, which is the default, each
+    /// replica is a member. With `clean` no node has saved its boot id either. With `alone` each master is the only
+    /// member of its shard, and with `none` no shard has a view yet.
+    pub first_views: FirstViews,
+    /// The kinds of steps that take no time in a world with `cluster-linearizable`: nothing else happens while one is
+    /// due. This leaves races out, and makes the world small enough for the races of the other kinds.
+    pub instant: Vec<Instant>,
 }
 
 impl Default for Options {
@@ -183,6 +192,8 @@ impl Default for Options {
             schedules: 0,
             scheduled_ends: false,
             most_faults: None,
+            first_views: FirstViews::Ready,
+            instant: Vec::new(),
         }
     }
 }

@@ -8,7 +8,12 @@ const ALL: &str = "promises";
 
 /// Returns the codes of the promises, and of the properties that judge each side of a partition.
 pub(super) fn codes() -> impl Iterator<Item = &'static str> {
-    promises::codes().chain([promises::ANY_INPUT]).chain(sides::CODES)
+    of_nodes().chain(sides::CODES)
+}
+
+/// Returns the codes of the promises.
+pub(super) fn of_nodes() -> impl Iterator<Item = &'static str> {
+    promises::codes().chain([promises::ANY_INPUT])
 }
 
 impl Scenario {

@@ -2,9 +2,11 @@
 //! error does not look like a refusal by a node.
 
 use super::jobs::JOB_COMMANDS;
+use super::linearizable::CONFIG;
 use super::{Scenario, ScenarioError, address_of, nearest, node_id};
 use crate::check::questions::Condition;
 use crate::input::{Dice, Input};
+use crate::migration::JobInput;
 use crate::types::id::NodeId;
 use crate::vocabulary::command::{Command, CommandError, SetSlot, SlotList};
 
@@ -14,6 +16,7 @@ use crate::vocabulary::command::{Command, CommandError, SetSlot, SlotList};
 ///   names in the protocol. A refusal stops the operator. With `B?: ...` the operator goes on after
 ///   a refusal. With `B~: ...` it tries again until the command is accepted.
 /// - `A: PUBLISH` makes a client publish a message, which goes to all nodes.
+/// - `A: CONFIG SET cluster-linearizable no` turns that directive off at A, and `yes` turns it on.
 /// - `A: STOP` ends the process of A as a crash does, and A stays down. `A: START` lets it start again
 ///   from its files. The operator does not wait for that: add `wait A.up`.
 /// - `A: SHUTDOWN` is a STOP that waits for the replicas, and saves the data. `A: START NEW-ADDRESS` is a START
@@ -105,6 +108,11 @@ impl ScriptStep {
         matches!(self, Self::Move { kind, .. } if *kind == wanted)
     }
 
+    /// Returns the words that stand before the text of a command.
+    pub(crate) fn family(input: &Input) -> &'static str {
+        if matches!(input, Input::Publish { .. } | Input::Job(JobInput::View(_))) { "" } else { "CLUSTER " }
+    }
+
     pub(crate) fn settles(&self) -> bool {
         matches!(self, Self::Wait { settles: true, .. })
     }
@@ -132,7 +140,7 @@ pub(crate) enum Refusal {
 }
 
 /// The commands that a script may give, each with its form.
-const COMMANDS: [(&str, &str); 19] = [
+const COMMANDS: [(&str, &str); 20] = [
     ("SETSLOT", SETSLOT),
     (
         "SETSLOTSRANGE",
@@ -152,6 +160,7 @@ const COMMANDS: [(&str, &str); 19] = [
     ("SAVECONFIG", "SAVECONFIG"),
     ("FAILOVER", "FAILOVER [FORCE|TAKEOVER]"),
     (PUBLISH, PUBLISH),
+    ("CONFIG", CONFIG),
     (STOP, STOP),
     (SHUTDOWN, SHUTDOWN),
     (START, "START or START NEW-ADDRESS"),
@@ -309,6 +318,9 @@ impl Scenario {
                 return wrong(format!("it reads {form}{end}"));
             };
             return Ok(ScriptStep::Process { at, command });
+        }
+        if word == "CONFIG" {
+            return self.setting_step(at, &words, refusal);
         }
         let text = what.to_string();
         if word == PUBLISH {

@@ -27,7 +27,9 @@ impl Scenario {
         let met = Vec::from_iter(met.map(|it| it.name)).join(", ");
         let deviations = (!met.is_empty())
             .then(|| format!("the model differs from real servers in these details: {met} (see `slotproof explain deviations`)"));
-        names.iter().filter_map(|name| stand_in(name)).chain(deviations).collect()
+        let seeded =
+            self.mistake.map(|it| format!("the nodes have the seeded fault {it:?}, which no real node has"));
+        names.iter().filter_map(|name| stand_in(name)).chain(deviations).chain(seeded).collect()
     }
 }
 

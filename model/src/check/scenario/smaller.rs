@@ -1,6 +1,6 @@
 //! Advice for a world that is too large to be explored to its end.
 
-use super::{Budgets, Family, Scenario};
+use super::{Budgets, Family, Instant, Scenario};
 
 impl Scenario {
     /// Returns changes that would make the world smaller, each with the condition under which it is
@@ -22,6 +22,18 @@ impl Scenario {
         let moves = !self.operators.is_empty() || !self.keys.is_empty() || self.clients > 0;
         let masters = self.nodes.iter().filter(|n| !n.slots.is_empty()).count();
         let all = [
+            (
+                self.linearizable && options.schedules == 0,
+                "`schedules = 2` in [options], if a sample of the orders is enough",
+            ),
+            (
+                self.linearizable && options.instant.len() < Instant::COUNT,
+                "more kinds of steps in `instant` in [options], such as \"files\", \"outsiders\" and \"restarts\", if their races do not matter",
+            ),
+            (
+                self.linearizable && options.schedules > 0 && fails && !options.scheduled_ends,
+                "`scheduled_ends = true` in [options], if a fault need not end at any moment",
+            ),
             (self.stale_headers > 0, "`stale_headers = 0`, to begin with"),
             (
                 options.gossip && !of_detection && accepts(|s| s.options.gossip = false),
@@ -43,7 +55,7 @@ impl Scenario {
                 "`down = true` at a node in place of `deaths`, if it may be dead from the start",
             ),
             (
-                has_replicas && elections.0.is_empty(),
+                has_replicas && elections.0.is_empty() && !self.linearizable,
                 "`more_elections = 1` in [faults]: without it elections have no limit",
             ),
             (

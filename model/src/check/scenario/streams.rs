@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Scenario, ScenarioError, ScriptStep};
+use crate::shard::durability::Fsync;
 
 /// Replication streams and data files. Each write is one entry of a stream, and has one offset.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -10,7 +11,7 @@ use super::{Scenario, ScenarioError, ScriptStep};
 #[non_exhaustive]
 pub struct StreamSpec {
     /// How many writes and deletions the clients may do in one run, all together. A MIGRATE that is
-    /// repeated after its time limit counts too. The default is 1.
+    /// repeated after its time limit counts too, and so does a read with `cluster-linearizable`. The default is 1.
     pub writes: u8,
     /// The data files of all nodes. With `append-only`, which is the default, a file gets each write
     /// at once, and is made durable later. With `snapshot`, a node may save its data at any moment, or
@@ -20,6 +21,9 @@ pub struct StreamSpec {
     /// directive `appendfsync`. Without this key all nodes have `appendfsync everysec`.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub masters_sync: bool,
+    /// All nodes have `appendfsync always`.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub all_sync: bool,
     /// The replicas of a master that is down ask for votes in the order of their delays, so their
     /// offsets decide. This assumes that all nodes hear of the failure, and that the replicas hear each
     /// other, before the first delay expires. Without this key the delays may end in any order.
@@ -52,9 +56,20 @@ impl Default for StreamSpec {
             writes: 1,
             files: DataFiles::default(),
             masters_sync: false,
+            all_sync: false,
             ranks_decide: false,
             clocks_set_back: false,
             offset_capacity: 30,
+        }
+    }
+}
+
+impl StreamSpec {
+    /// Returns the directive `appendfsync` of all nodes, if they have it.
+    pub(crate) fn appendfsync(&self) -> Option<Fsync> {
+        match self.all_sync {
+            true => Some(Fsync::Always),
+            false => (!self.masters_sync).then_some(Fsync::EverySecond),
         }
     }
 }
@@ -76,8 +91,8 @@ impl Scenario {
         if streams.ranks_decide && self.options.votes_split_again {
             return wrong("only one of `ranks_decide` and `votes_split_again`");
         }
-        if streams.masters_sync && streams.files != DataFiles::AppendOnly {
-            return wrong("append-only files for `masters_sync`");
+        if (streams.masters_sync || streams.all_sync) && streams.files != DataFiles::AppendOnly {
+            return wrong("append-only files for `masters_sync` and `all_sync`");
         }
         if streams.files == DataFiles::None && self.nodes.iter().any(|node| node.old_backup) {
             return wrong("files for an `old_backup`");

@@ -13,6 +13,7 @@ use crate::check::environment::replication::{Data, Detail, Feed};
 use crate::check::scenario::{DataFiles, StreamSpec};
 use crate::compact::Gather;
 use crate::config::Config;
+use crate::shard::durability::Fsync;
 use crate::state::{NodeState, Saved};
 use crate::types::address::Address;
 use crate::types::id::NodeId;
@@ -97,8 +98,8 @@ impl<'r> Host<Followed> for Simulation<'r> {
         run.setup.streams().is_some()
     }
 
-    fn masters_sync(&self, run: &Run<'r>) -> bool {
-        run.setup.streams().is_some_and(|streams| streams.masters_sync)
+    fn appendfsync(&self, run: &Run<'r>) -> Option<Fsync> {
+        run.setup.streams().map_or(Some(Fsync::EverySecond), |streams| streams.appendfsync())
     }
 
     fn time(&self, run: &Run<'r>) -> u64 {

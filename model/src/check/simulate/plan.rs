@@ -191,7 +191,13 @@ impl Plan {
             number: key as u64,
             keys: vec![key],
             nodes: Vec::new(),
-            conduct: Conduct { writes: true, deletes: false, follows_ask: true, follows_moved: true },
+            conduct: Conduct {
+                writes: true,
+                deletes: false,
+                reads: false,
+                follows_ask: true,
+                follows_moved: true,
+            },
             pause: if self.operators.is_empty() { 100 * MILLI } else { 5 * MILLI },
             until: Micros::MAX,
         });

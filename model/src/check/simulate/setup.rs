@@ -251,6 +251,10 @@ impl Setup {
     /// If the scenario describes no world.
     pub fn of_world(scenario: &Scenario, zones: usize) -> Result<Self, SimulationError> {
         check_zones(zones)?;
+        if scenario.linearizable {
+            let why = "a simulation has no views, so it cannot run a world with `cluster-linearizable`";
+            return Err(SimulationError(why.into()));
+        }
         let world = World::new(scenario.clone())?;
         let starts = world.init_states();
         let first = starts.first().ok_or_else(|| SimulationError("the world has no initial state".into()))?;

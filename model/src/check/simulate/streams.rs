@@ -161,7 +161,7 @@ impl Run<'_> {
             Some(Entry::Report(Report::Slots(slots))) => drop(self.input(at, Input::MasterSlots(slots))),
             Some(Entry::Report(Report::Command(input))) => self.repeat_input(at, input),
             Some(Entry::Notice(notice)) => drop(self.input(at, Input::Job(JobInput::FromMaster(notice)))),
-            Some(Entry::Change(_) | Entry::Trim(_)) | None => {}
+            Some(Entry::Change(_) | Entry::Trim(_) | Entry::Mark(_)) | None => {}
         }
         if self.nodes[at].core.manual_failover() != ManualFailover::None {
             self.report_replication(at);

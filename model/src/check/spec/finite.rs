@@ -8,7 +8,7 @@ use super::language::{Formula, MOST_NAMES, Quantifier, Spec, Update};
 pub(super) type Values = [u16; MOST_NAMES];
 
 /// A state of a specification: one bit for each relation and each choice of its arguments.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub struct Bits(pub(super) Box<[u64]>);
 
 impl Bits {

@@ -23,6 +23,7 @@ mod small;
 mod smt;
 mod stepper;
 mod view;
+mod views;
 
 pub use finite::Bits;
 pub use part::Part;
@@ -31,6 +32,8 @@ pub use roles::{RoleReport, RoleSearch};
 pub use small::SmallModel;
 pub use smt::Obligation;
 pub(super) use stepper::Stepper;
+pub(crate) use views::Proof;
+pub(super) use views::{Holdings, ViewSpec};
 
 /// A run that ends in something that must not happen.
 #[derive(Clone, Debug, PartialEq, Eq)]

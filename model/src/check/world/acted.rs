@@ -73,8 +73,8 @@ impl World {
         let mask = match what {
             // The node handles its input with the keys that it has just loaded.
             Move::Job(JobStep::Feed { step: FeedStep::Syncs(master), .. }) => s.key_mask(master.into()),
-            Move::Data { step: DataStep::LoadsDump, .. } => to.key_mask(at),
-            Move::Restart { .. } if self.shape.jobs && self.shape.streams => {
+            Move::Data { step: DataStep::DropsData | DataStep::LoadsDump, .. } => to.key_mask(at),
+            Move::Restart { .. } if self.shape.jobs && self.shape.streams || self.shape.views => {
                 let actor =
                     Actor { state: self.starting_content(s, at), ..self.before_start(s, at).actor(at) };
                 return Some(Acted { actor, input });

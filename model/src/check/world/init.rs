@@ -4,6 +4,7 @@ mod reduced;
 mod settled;
 mod shards;
 mod streams;
+mod views;
 
 use std::collections::BTreeSet;
 
@@ -16,6 +17,7 @@ use super::store::contents::Contents;
 use super::store::nodes_conf::NodesConf;
 use super::tried::Tried;
 use crate::check::environment::scripts::Scripts;
+use crate::check::scenario::reads::S21;
 use crate::check::scenario::{
     FailoverPart, FaultKind, Initially, MAX_BUDGETS, NodeSpec, ProcessCommand, Scenario, ScenarioError,
     ScriptStep, address_of, node_id,
@@ -23,6 +25,7 @@ use crate::check::scenario::{
 use crate::config::{Config, NoKeys};
 use crate::effect::Effects;
 use crate::input::Input;
+use crate::migration::JobInput;
 use crate::protocol::election::{Election, Stage};
 use crate::protocol::manual_failover::ManualFailover;
 use crate::state::{NodeState, Peer, Rejoin, Saved, SavedNode};
@@ -31,6 +34,7 @@ use crate::types::id::{Epoch, NodeId};
 use crate::types::slot::{Slot, SlotSet};
 
 pub(super) fn build(mut scenario: Scenario, identity: u64) -> Result<World, ScenarioError> {
+    scenario.check_linearizable()?;
     let questions = scenario.questions()?;
     if !questions.iter().all(|q| q.state.is_symmetric_in(&scenario)) {
         // Of several worlds that differ only in the places of exchangeable nodes, one is explored.
@@ -57,7 +61,7 @@ pub(super) fn build(mut scenario: Scenario, identity: u64) -> Result<World, Scen
     let has = |kind| accounts.iter().any(|(a, _)| a.kind.at_each_node() == kind);
     let bits =
         |set: &mut dyn Iterator<Item = bool>| (0..).zip(set).fold(0, |b, (n, is)| b | u16::from(is) << n);
-    let jobs = contents.commands.iter().any(|input| matches!(input, Input::Job(_)));
+    let jobs = contents.commands.iter().any(|input| matches!(input, Input::Job(JobInput::Command { .. })));
     let aborts = jobs && contents.configs.iter().any(|config| config.rules.import_assertions_abort);
     let stops = scenario.nodes_told_to(ProcessCommand::Stop);
     let shape = Shape {
@@ -70,7 +74,8 @@ pub(super) fn build(mut scenario: Scenario, identity: u64) -> Result<World, Scen
             || stops != 0
             || has(FaultKind::Crash)
             || has(FaultKind::Absence)
-            || has(FaultKind::Power),
+            || has(FaultKind::Power)
+            || has(FaultKind::CutFile),
         full_disks: has(FaultKind::FullDisk),
         marks: accounts.iter().any(|(a, _)| a.kind.row().marks),
         wakings: scenario.has_any_long_pauses(),
@@ -82,6 +87,7 @@ pub(super) fn build(mut scenario: Scenario, identity: u64) -> Result<World, Scen
         partitions: has(FaultKind::Partition) || has(FaultKind::PermanentPartition),
         fails: scenario.options.fail_bits,
         streams: scenario.streams.is_some(),
+        views: scenario.linearizable,
         jobs,
         aborts,
         stops,
@@ -101,8 +107,14 @@ pub(super) fn build(mut scenario: Scenario, identity: u64) -> Result<World, Scen
     let recycled = scenario.nodes.iter().flat_map(|n| &n.believes).any(|b| b.address_of.is_some())
         || scenario.changes_addresses();
     let steps = lines().count();
+    // Only a linearizable world has replies that may never leave.
+    let nothing_tried = |it: &Scenario| {
+        Tried::new(steps, |property| it.expect.contains_key(property) && (property != S21 || it.linearizable))
+    };
     let mut world = World {
-        tried: Tried::new(steps, |property| scenario.expect.contains_key(property)),
+        tried: nothing_tried(&scenario),
+        gate_store: super::store::gates::GateStore::new(),
+        view_spec: views::spec_of(&scenario),
         left_out: Vec::new(),
         own: Default::default(),
         for_stateright: Default::default(),
@@ -126,6 +138,10 @@ pub(super) fn build(mut scenario: Scenario, identity: u64) -> Result<World, Scen
         identity,
     };
     world.initial = initial(&world)?;
+    if world.shape.views {
+        // The steps that lead to the start are no part of a run.
+        world.tried = nothing_tried(&world.scenario);
+    }
     let may_fail = world.initial.iter().fold(0, |m, s| m | may_fail(&world, s));
     for group in world.scenario.symmetric.iter().filter(|_| !world.scenario.options.fail_bits) {
         if (world.scenario.nodes_as_bits(group)? & may_fail).count_ones() > 1 {
@@ -280,6 +296,9 @@ fn initial(world: &World) -> Result<Vec<WorldState>, ScenarioError> {
     }
     if world.shape.has_traffic() {
         worlds.iter_mut().try_for_each(|w| world.begin_replication(w))?;
+    }
+    if world.shape.views {
+        worlds.iter_mut().try_for_each(|w| world.begin_views(w))?;
     }
     let under = |schedule: u8| {
         worlds.iter().map(move |w| WorldState { rest: Rest { schedule, ..w.rest.clone() }, ..w.clone() })

@@ -77,6 +77,9 @@ pub struct World {
     pub(super) contents: Contents,
     /// The streams and data files, if the scenario asks for them.
     store: store::data::DataStore,
+    /// The gates, and the specification with which their steps are compared, in a linearizable world.
+    gate_store: store::gates::GateStore,
+    view_spec: Option<super::spec::ViewSpec>,
     /// The connections of jobs and the streams of replicas.
     traffics: Interner<store::traffic::Traffic, Mix>,
     pub(super) scripts: Vec<super::environment::scripts::Scripts>,
@@ -271,6 +274,11 @@ pub(crate) enum Move {
         node: u8,
         step: events::streams::DataStep,
     },
+    /// A step of a gate in a linearizable world.
+    Gate {
+        node: u8,
+        step: events::gate::GateStep,
+    },
     /// A step of an atomic migration, or of a replication stream in a world with one.
     Job(events::jobs::JobStep),
     Resync {
@@ -351,6 +359,11 @@ impl World {
     /// exchangeable nodes.
     pub fn worlds_behind(&self, state: &WorldState) -> usize {
         self.symmetry.as_ref().map_or(1, |symmetry| symmetry.behind(&self.contents, state))
+    }
+
+    /// Returns the actions of the specification of the views that the steps so far have taken.
+    pub fn taken_actions(&self) -> Vec<String> {
+        self.view_spec.as_ref().map_or(Vec::new(), super::spec::ViewSpec::taken_actions)
     }
 
     /// Returns whether the node at a position runs.
@@ -510,6 +523,9 @@ impl World {
                     next.remove(Removal::Behind(link, 0));
                 }
             }
+        }
+        if self.shape.views {
+            self.pass_duty_on(next, node, Some(outcome));
         }
         self.execute_for_data(next, node, outcome);
         true

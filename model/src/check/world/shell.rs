@@ -29,7 +29,9 @@ use crate::effect::{Effect, Effects, Stamp};
 use crate::input::Input;
 use crate::migration::{JobInput, JobTimer, Notice};
 use crate::state::NodeState;
+use crate::types::files::Progress;
 use crate::types::slot::Slot;
+use crate::views;
 use crate::vocabulary::command::Command;
 
 /// What the shell of a node holds beyond what the node's state implies. Usually that is nothing.
@@ -48,6 +50,15 @@ pub(crate) struct Shell {
     pub(crate) dials: Option<u8>,
     /// The imports in the data files of a node that starts, in a world with streams.
     pub(crate) imports: Vec<Notice>,
+    pub(crate) found: Option<FoundFiles>,
+}
+
+/// What a node that starts tells its views of its files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
+pub(crate) struct FoundFiles {
+    pub(crate) reach: Option<Progress>,
+    pub(crate) is_cut: bool,
+    pub(crate) files: views::Files,
 }
 
 /// A step of a node with all details, which the properties of steps read.
@@ -90,6 +101,10 @@ impl Keyspace for Mask<'_> {
 }
 
 impl Contents {
+    pub(crate) fn keyspace(&self, mask: u8) -> impl Keyspace {
+        Mask { slots: &self.key_slots, mask: mask & !FULL_DISK }
+    }
+
     /// Returns a content for which the import from this source is older than the node timeout.
     pub(crate) fn with_old_import(&self, id: u32, source: usize) -> u32 {
         let Facts { state, shell, .. } = self.facts(id);
@@ -105,13 +120,14 @@ impl Contents {
     }
 
     fn take_input(&self, Actor { at, state, mask }: Actor, key: In, input: Input, config: &Config) -> Taken {
-        let keys = Mask { slots: &self.key_slots, mask: mask & !FULL_DISK };
+        let keys = self.keyspace(mask);
         let before = Arc::clone(&self.facts(state).state);
         let mut after = match key {
             In::Restart(saved) => {
                 let mut started = self.saved.get(saved).load(config);
                 started.outdated = self.starts_outdated[at] && started.myself().is_replica();
                 started.own_rule = before.own_rule.as_ref().map(|own| own.restarted());
+                self.mistake.into_iter().for_each(|mistake| started.seed_mistake(mistake));
                 started
             }
             _ => NodeState::clone(&before),
@@ -140,11 +156,18 @@ impl Contents {
             unrefined: None,
         };
         if let In::Restart(_) = key {
+            if let Some(FoundFiles { reach, is_cut, files }) = self.facts(state).shell.found {
+                step.give_view(views::Input::Loaded { reach, is_cut });
+                step.give_view(views::Input::Started(files));
+            }
             step.load_files(if self.streams {
                 self.facts(state).shell.imports.clone()
             } else {
                 before.job_notices()
             });
+        }
+        if matches!(key, In::Job(id) if matches!(self.job_inputs.get(id), ForJobs::AfterFsync(_))) {
+            step.give_view(views::Input::Boot(None));
         }
         step.give(match key {
             In::Repeats(_) | In::FullSync(_) => Input::FromMaster(Box::new(input.clone())),
@@ -204,7 +227,7 @@ impl Contents {
         }
         outcome.to = self.intern_with(
             taken.after,
-            Shell { differing, old_imports, awaits_full_sync, may_continue, dials, imports: Vec::new() },
+            Shell { differing, old_imports, awaits_full_sync, may_continue, dials, ..Shell::default() },
         );
         outcome.epoch_beyond = self.facts(outcome.to).epoch_beyond;
         outcome

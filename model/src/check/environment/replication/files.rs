@@ -4,7 +4,7 @@ use super::{Data, Detail, Entry, File, Files, imports_of};
 use crate::check::environment::host::{Host, Keys, Process};
 use crate::check::scenario::DataFiles;
 use crate::migration::Notice;
-use crate::shard::durability::Fsync;
+use crate::shard::durability::{Fsync, Log};
 use crate::shard::{FilePlace, Origin, Tail, file_report, journal};
 use crate::types::files::Progress;
 
@@ -20,8 +20,27 @@ pub(crate) trait Saving<K: Keys>: Host<K> {
 
     /// Whether each write of a node is durable at once, by the rule of a server without `appendfsync`.
     fn syncs_each_write(&self, s: &Self::State, node: usize) -> bool {
-        let directive = (!self.masters_sync(s)).then_some(Fsync::EverySecond);
-        Fsync::of(directive, self.data(s, node).master.is_none()) == Fsync::Always
+        Fsync::of(self.appendfsync(s), self.data(s, node).master.is_none()) == Fsync::Always
+    }
+
+    /// Returns what a running node knows of its append-only file.
+    fn log(&self, s: &Self::State, node: usize) -> Log {
+        let files =
+            self.data(s, node).files.as_ref().filter(|_| self.kind_of_files(s) == DataFiles::AppendOnly);
+        files.map_or_else(Log::default, |files| Log {
+            is_on: true,
+            is_listed: true,
+            syncs_always: self.syncs_each_write(s, node),
+            written: files.written.group.into(),
+            synced: files.durable.group.into(),
+            before_dump: files.is_rewriting.then_some(files.written.group.into()),
+            ..Log::default()
+        })
+    }
+
+    /// Returns the group of the last write of a node.
+    fn last_group(&self, s: &Self::State, node: usize) -> u64 {
+        self.data(s, node).files.as_ref().map_or(0, |files| files.groups.into())
     }
 
     fn change_files(&self, s: &mut Self::State, node: usize, change: impl FnOnce(&mut Files<K>)) {
@@ -32,7 +51,8 @@ pub(crate) trait Saving<K: Keys>: Host<K> {
 
     /// Returns a file with the current data of a node, and with these notices of its jobs.
     fn current_file(&self, s: &Self::State, node: usize, notices: Vec<Notice>) -> File<K> {
-        let Data { lineage, stream, keys, .. } = self.data(s, node);
+        let Data { lineage, stream, keys, files, .. } = self.data(s, node);
+        let group = files.as_ref().map_or(0, |files| files.groups);
         let place = match self.kind_of_files(s) {
             DataFiles::Snapshot => lineage.snapshot_place(stream),
             DataFiles::AppendOnly => {
@@ -41,10 +61,16 @@ pub(crate) trait Saving<K: Keys>: Host<K> {
             }
             DataFiles::None => {
                 let (place, progress) = (FilePlace::Mark(Origin::Unknown), Progress::default());
-                return File { keys: K::Image::default(), imports: Vec::new(), place, progress };
+                return File { keys: K::Image::default(), imports: Vec::new(), place, progress, group };
             }
         };
-        File { keys: keys.clone(), imports: imports_of(notices), place, progress: lineage.progress(stream) }
+        File {
+            keys: keys.clone(),
+            imports: imports_of(notices),
+            place,
+            progress: lineage.progress(stream),
+            group,
+        }
     }
 
     /// Saves a snapshot, or ends the rewrite of an append-only file.
@@ -54,6 +80,7 @@ pub(crate) trait Saving<K: Keys>: Host<K> {
         self.change_files(s, node, |files| {
             files.journals.retain(|it| !has_joined || !journal::is_replaced(it.job, &file.imports));
             (files.written, files.durable, files.is_rewriting) = (file.clone(), file, false);
+            files.buffered = None;
         });
     }
 
@@ -65,20 +92,50 @@ pub(crate) trait Saving<K: Keys>: Host<K> {
         });
     }
 
+    /// Writes the buffer of the append-only file.
+    fn write_buffer(&self, s: &mut Self::State, node: usize) {
+        if let Some(file) = self.data(s, node).files.as_ref().and_then(|files| files.buffered.clone()) {
+            let durable = (!self.fsync_lags(s, node)).then(|| file.clone());
+            self.change_files(s, node, |files| {
+                (files.written, files.buffered) = (file, None);
+                durable.into_iter().for_each(|file| files.durable = file);
+            });
+        }
+    }
+
+    /// Writes the buffer, and makes the file durable.
+    fn make_durable(&self, s: &mut Self::State, node: usize) {
+        self.write_buffer(s, node);
+        self.fsync(s, node);
+    }
+
+    fn fsync_lags(&self, s: &Self::State, node: usize) -> bool {
+        self.may_lose_power(s, node) && !self.syncs_each_write(s, node)
+    }
+
     /// Adds an entry to the append-only file of a node, and a mark of its place.
     fn append_to_file(&self, s: &mut Self::State, node: usize, entry: Option<&Entry<K>>) {
-        let appends =
-            |files: &&Files<K>| self.kind_of_files(s) == DataFiles::AppendOnly && !files.is_rewriting;
-        let Some(files) = self.data(s, node).files.as_deref().filter(appends) else { return };
-        let File { mut keys, mut imports, .. } = files.written.clone();
+        if self.kind_of_files(s) != DataFiles::AppendOnly {
+            return;
+        }
+        let is_buffered = self.buffers_writes(s) && entry.is_some_and(Entry::is_write);
+        if is_buffered {
+            self.change_files(s, node, |files| files.groups += 1);
+        }
+        let Some(files) = self.data(s, node).files.as_deref().filter(|it| !it.is_rewriting) else { return };
+        let File { mut keys, mut imports, .. } = files.buffered.as_ref().unwrap_or(&files.written).clone();
         match entry {
-            Some(Entry::Change(change)) => K::add(&mut keys, *change),
+            Some(Entry::Change(change) | Entry::Mark(Some(change))) => K::add(&mut keys, *change),
             Some(Entry::Notice(notice)) => notice.clone().load_into(&mut imports),
             _ => {}
         }
         let file = File { keys, ..self.current_file(s, node, imports) };
-        let lags = self.may_lose_power(s, node) && !self.syncs_each_write(s, node);
-        let durable = if lags { &files.durable } else { &file }.clone();
+        if is_buffered || files.buffered.is_some() {
+            return self.change_files(s, node, |files| files.buffered = Some(file));
+        }
+        // A read is as durable as the write before it.
+        let is_kept = matches!(entry, Some(Entry::Mark(_))) && files.durable.group == files.written.group;
+        let durable = if self.fsync_lags(s, node) && !is_kept { &files.durable } else { &file }.clone();
         self.change_files(s, node, |files| (files.written, files.durable) = (file, durable));
     }
 

@@ -56,6 +56,8 @@ pub(crate) enum Entry<K: Keys> {
     Trim(SlotSet),
     Notice(Notice),
     Report(K::Report),
+    /// A mark of the gate. Where a specification needs that, it has a change that stands for a read.
+    Mark(Option<K::Change>),
 }
 
 /// The history and the files of a node.
@@ -114,6 +116,10 @@ pub(crate) struct Files<K: Keys> {
     pub(crate) written: File<K>,
     /// What a start loads after a power failure.
     pub(crate) durable: File<K>,
+    /// What that would be with the writes in the buffer, if the host has one.
+    pub(crate) buffered: Option<File<K>>,
+    /// The number of writes of this process, if the host has a buffer. Each is a group of its own.
+    pub(crate) groups: u8,
     /// Whether the append-only file gets no writes, until a rewrite replaces it.
     pub(crate) is_rewriting: bool,
     /// The old files that an operator restores at the next crash (`old_backup`).
@@ -135,6 +141,8 @@ pub(crate) struct File<K: Keys> {
     pub(crate) imports: Vec<Notice>,
     pub(crate) place: FilePlace,
     pub(crate) progress: Progress,
+    /// The last of [`Files::groups`] that it has.
+    pub(crate) group: u8,
 }
 
 impl<K: Keys> Entry<K> {
@@ -143,7 +151,7 @@ impl<K: Keys> Entry<K> {
         match self {
             Self::Change(_) | Self::Trim(_) => true,
             Self::Notice(notice) => notice.is_for_files(),
-            Self::Report(_) => false,
+            Self::Report(_) | Self::Mark(_) => false,
         }
     }
 }
@@ -203,6 +211,8 @@ impl<K: Keys> Files<K> {
         Self {
             durable: written.clone(),
             written,
+            buffered: None,
+            groups: 0,
             is_rewriting: false,
             backup: None,
             boot: 1,

@@ -24,6 +24,10 @@ use crate::types::slot::Slot;
 pub(crate) enum Exit {
     Crash,
     PowerFailure,
+    /// The files lose the writes without fsync, and the machine runs on. A torn file ends within a write.
+    Cut {
+        is_torn: bool,
+    },
     Death,
 }
 
@@ -58,13 +62,16 @@ pub(crate) trait Starting<K: Keys>: Syncing<K> {
             let log = Log { is_listed, written: u64::from(is_behind), ..Log::default() };
             // A real boot number is not 0.
             let promise = Promise::of(&log, self.syncs_each_write(s, node), files.boot + 1);
-            if exit == Exit::PowerFailure {
-                (files.written, files.boot) = (files.durable.clone(), files.boot + 1);
+            if exit != Exit::Crash {
+                files.written = files.durable.clone();
+                files.boot += u32::from(exit == Exit::PowerFailure);
             }
             if let Some(backup) = files.backup.take() {
                 (files.written, files.durable) = (backup.clone(), backup);
             }
-            (files.is_rewriting, files.barriers) = (false, Vec::new());
+            (files.is_rewriting, files.barriers, files.buffered) = (false, Vec::new(), None);
+            // The groups of the next process go on from those that it loads.
+            files.groups = files.written.group;
             files.journals.retain(|it| it.is_durable);
             let saved = self.table(s, node);
             let me = saved.nodes.iter().find(|it| it.id == saved.me && it.flags.any(Flags::REPLICA));
@@ -75,7 +82,8 @@ pub(crate) trait Starting<K: Keys>: Syncing<K> {
             for event in follows.into_iter().chain([Event::Loaded(files.written.place.clone())]) {
                 new.lineage.step(&mut new.stream, event);
             }
-            let has_all_writes = !old.awaits_replicas && promise.holds(files.boot + 1, false);
+            let has_all_writes =
+                !old.awaits_replicas && promise.holds(files.boot + 1, exit == Exit::Cut { is_torn: true });
             new.awaits_replicas =
                 self.config(s, node).rules.start_asks_peers && new.lineage.awaits_replicas(has_all_writes);
             new.files = Some(files);

@@ -128,8 +128,18 @@ pub(crate) trait Streaming<K: Keys>: Journalling<K> {
         if entry.is_write() {
             self.append_to_file(s, node, Some(&entry));
         }
-        if let Entry::Notice(notice) = &entry {
-            self.note_in_journal(s, node, notice);
+        self.keep_beside_data(s, node, &entry);
+    }
+
+    /// Keeps what an entry means for the journals of a node, or for the specification of the views.
+    fn keep_beside_data(&self, s: &mut Self::State, node: usize, entry: &Entry<K>) {
+        match entry {
+            Entry::Notice(notice) => self.note_in_journal(s, node, notice),
+            Entry::Mark(Some(read)) => {
+                self.store_change(s, node, *read, false);
+                self.append_to_file(s, node, Some(entry));
+            }
+            _ => {}
         }
     }
 
@@ -163,15 +173,13 @@ pub(crate) trait Streaming<K: Keys>: Journalling<K> {
                 self.store_change(s, node, change, true);
             }
             Entry::Trim(ref slots) => self.trim(s, node, slots),
-            Entry::Notice(_) | Entry::Report(_) => self.extend_stream(s, node, &entry),
+            Entry::Notice(_) | Entry::Report(_) | Entry::Mark(_) => self.extend_stream(s, node, &entry),
         }
         if self.has_histories(s) && entry.is_write() {
             self.drive(s, node, Event::Repeats(self.data(s, node).stream.offset));
             self.append_to_file(s, node, Some(&entry));
         }
-        if let Entry::Notice(notice) = &entry {
-            self.note_in_journal(s, node, notice);
-        }
+        self.keep_beside_data(s, node, &entry);
         Some(entry)
     }
 

@@ -118,7 +118,9 @@ pub(crate) trait Syncing<K: Keys>: Waiting<K> {
             self.drive(s, node, Event::LinkDown);
         }
         match self.kind_of_files(s) {
-            DataFiles::AppendOnly => self.change_files(s, node, |files| files.is_rewriting = true),
+            DataFiles::AppendOnly => {
+                self.change_files(s, node, |files| (files.is_rewriting, files.buffered) = (true, None))
+            }
             DataFiles::Snapshot | DataFiles::None => self.save(s, node, dump.notices),
         }
     }

@@ -34,7 +34,9 @@ pub(crate) trait Waiting<K: Keys>: Streaming<K> {
         let closed = core.handovers().iter().filter(|it| is_closed(it) && self.has_caught_up(s, node));
         let barrier = |(job, stage)| {
             let has_all = || match self.kind_of_files(s) {
-                DataFiles::AppendOnly => !files.is_rewriting && files.durable == files.written,
+                DataFiles::AppendOnly => {
+                    !files.is_rewriting && files.buffered.is_none() && files.durable == files.written
+                }
                 _ => match files.journal_for(job, stage) {
                     // The fsyncs before the freeze only keep it short.
                     Some(journal) => journal.is_durable || stage == Some(Stage::CatchingUp),

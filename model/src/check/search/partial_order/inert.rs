@@ -152,24 +152,28 @@ impl<'w> Judge<'w> {
 /// kind of effect cannot be overlooked.
 fn only_sends(outcome: &Outcome, before: u32) -> bool {
     matches!(
-            outcome,
-            Outcome {
-                to,
-                epoch_beyond: false,
-                persist: None,
-                unsaved: false,
-                sent: _,
-                drops: 0,
-                flushes: false,
-                closed: 0,
-                refused: None,
-                wrong: 0,
-                ballot: None,
-                demotes: false,
-                replicates: None,
-                joins_shard: false,
-                tells_replicas: false,
-    is_unrefined: false, jobs, broken,
-            } if *to == before && broken.is_empty() && jobs.is_empty()
-        )
+        outcome,
+        Outcome {
+            to,
+            epoch_beyond: false,
+            persist: None,
+            unsaved: false,
+            sent: _,
+            drops: 0,
+            flushes: false,
+            closed: 0,
+            refused: None,
+            wrong: 0,
+            ballot: None,
+            demotes: false,
+            replicates: None,
+            joins_shard: false,
+            tells_replicas: false,
+            is_unrefined: false,
+            jobs,
+            broken,
+            statuses: _,
+            leaves_views_unsaved: false,
+        } if *to == before && broken.is_empty() && jobs.is_empty()
+    )
 }

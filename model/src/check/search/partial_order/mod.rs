@@ -68,6 +68,7 @@ fn obstacle(world: &World) -> Option<&'static str> {
     let options = &world.scenario.options;
     let obstacles = [
         (world.shape.schedules, "`schedules` fix the order of the messages"),
+        (world.shape.views, "the time limits of `cluster-linearizable` wait for all messages"),
         (world.symmetry.is_some(), "`symmetric` lets nodes change places"),
         (options.queues.is_some(), "`queues` counts the messages of a link"),
         (options.update_at_once, "`update_at_once` asks whether a link is busy"),

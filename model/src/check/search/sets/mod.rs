@@ -104,6 +104,7 @@ impl World {
     fn obstacle_to_sets(&self) -> Option<&'static str> {
         let obstacles = [
             (self.shape.schedules, "`schedules` let a step depend on all others"),
+            (self.shape.views, "`cluster-linearizable` lets a step depend on all others"),
             (self.symmetry.is_some(), "`symmetric` lets nodes change places"),
             (self.scenario.options.queues.is_some(), "`queues` keeps each heartbeat"),
             (!self.left_out.is_empty(), "steps are left out"),

@@ -28,6 +28,7 @@ impl World {
             DataStep::TimesOut => format!("loses its connection to {source} after `repl-timeout`"),
             DataStep::Saves if self.stream_spec().files == DataFiles::Snapshot => "saves a snapshot".into(),
             DataStep::Saves => "has rewritten its append-only file".into(),
+            DataStep::Writes => "writes its append-only file".into(),
             DataStep::Syncs if self.stream_spec().files == DataFiles::Snapshot => {
                 "makes the journal of its import durable".into()
             }
@@ -43,6 +44,9 @@ impl World {
 
     /// Describes an entry of a replication stream.
     pub(crate) fn tell_stream_entry(&self, s: &Rest, entry: Option<&Entry>) -> String {
+        if let Some(Entry::Mark(_)) = entry {
+            return "a mark".into();
+        }
         let numbered = entry.filter(|_| self.shape.streams);
         let write = numbered.and_then(|entry| self.first_write_in_words(s, entry.writes()));
         let write = write.or_else(|| Some(self.tell_replica_entry(&self.described(s, entry?)?)));
@@ -54,6 +58,10 @@ impl World {
         let number = writes.trailing_zeros() as usize;
         let write = self.shards(s).writes.get(number)?;
         let verb = if write.label == Label::None { "DEL" } else { "SET" };
+        if write.request > 0 {
+            let verb = if write.is_read { "GET" } else { verb };
+            return Some(format!("request {} ({verb} {})", write.request, self.key(write.key)));
+        }
         Some(format!("write {} ({verb} {})", number + 1, self.key(write.key)))
     }
 

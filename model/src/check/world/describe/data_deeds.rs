@@ -70,6 +70,7 @@ impl World {
                 return Some(NO_NEW_ADDRESS.into());
             }
             _ if !self.shape.streams => return self.cannot_replay(step),
+            _ if self.shape.views => "hold the gates and the ballots of `cluster-linearizable`".into(),
             _ if self.shape.jobs => "hold a job in each of its stages, as a world with [streams] does".into(),
             Move::Fault(incident) if deed_of_fault(incident).is_none() => {
                 format!("bring about the fault `{}`", incident.kind.key())

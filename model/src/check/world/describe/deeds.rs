@@ -190,6 +190,7 @@ impl World {
             | Move::TimeLimit(TimeLimit::Departure { .. })
             | Move::Process { .. }
             | Move::Data { .. }
+            | Move::Gate { .. }
             | Move::Job(_)
             | Move::BeforeSleep { .. }
             | Move::ReplicaJoins { .. }
@@ -207,6 +208,11 @@ impl World {
     /// Returns why real nodes cannot be made to take a step, if no [`Deed`] describes it.
     pub fn cannot_replay(&self, step: &Step) -> Option<String> {
         // The nodes would exchange data by themselves in each step, also where the story has none of that.
+        if self.shape.views {
+            return Some(
+                "a live replay cannot hold back the marks and ballots of `cluster-linearizable`".into(),
+            );
+        }
         if self.shape.streams {
             return Some(
                 "a live replay cannot hold back the streams and files of a world with [streams]".into(),

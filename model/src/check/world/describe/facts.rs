@@ -253,7 +253,7 @@ impl World {
             list.condition("", "waiting for the data of its master");
         }
         // Saved counterexamples are compared with these words, and those of releases lack the last two.
-        let untold = ["shards", "shard_draws", "jobs", "replaced_by", "left_open"];
+        let untold = ["shards", "shard_draws", "jobs", "views", "comparison", "replaced_by", "left_open"];
         for field in state.added_fields().filter(|field| !untold.contains(&field.name)) {
             if let Some(value) = field.value {
                 list.condition(field.name.replace('_', " "), self.with_names(value));
@@ -261,6 +261,7 @@ impl World {
         }
         list.0.extend(self.data_facts(s, node));
         list.0.extend(self.job_facts(s, node));
+        list.0.extend(self.view_facts_of(s, node));
         list.0
     }
 
@@ -339,6 +340,7 @@ impl World {
         let mut list = List::default();
         list.add(Topic::Whole, "slot", self.scenario.keys[key].slot);
         list.add(Topic::Whole, "", if cell.written { "written" } else { "not written" });
+        list.0.extend(self.answered_fact(s, key));
         for (node, label) in cell.memory[..self.shape.nodes].iter().enumerate() {
             let copy = match label {
                 Label::None => "no copy",

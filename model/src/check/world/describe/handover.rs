@@ -5,6 +5,7 @@ use crate::check::world::World;
 use crate::check::world::describe::jobs::{slots, tell_outcome};
 use crate::check::world::state::Rest;
 use crate::migration::{Call, Job, JobInput, MAX_VOTERS, Wait};
+use crate::views;
 
 impl World {
     /// Describes that a node gets an input of a hand-over.
@@ -15,6 +16,7 @@ impl World {
                 let late = if is_late { "the late call " } else { "" };
                 format!("{name} hears {late}{} from {}", tell_call(call), self.named(from))
             }
+            JobInput::View(input) => self.tell_view_input(node, input, is_late),
             JobInput::Overdue(job) => format!("at {name}, the outcome of the hand-over {job:?} is overdue"),
             JobInput::Proceed(job) | JobInput::Voters { job, .. } => {
                 let waiting = self.jobs_at(s, node).iter().find(|it| it.name == *job);
@@ -39,8 +41,17 @@ impl World {
 
     /// Describes a call on its way to a node.
     pub(crate) fn tell_call_to(&self, node: usize, input: &JobInput) -> String {
-        let JobInput::Called { from, call } = input else { return "?".into() };
-        format!("{} from {} to {}", tell_call(call), self.named(from), self.name(node as u8))
+        let Some((from, call)) = input.caller().zip(self.call_in_words(input)) else { return "?".into() };
+        format!("{call} from {} to {}", self.named(&from), self.name(node as u8))
+    }
+
+    /// Names a call of a hand-over or about views.
+    pub(crate) fn call_in_words(&self, input: &JobInput) -> Option<String> {
+        match input {
+            JobInput::Called { call, .. } => Some(tell_call(call)),
+            JobInput::View(views::Input::Called(_, call)) => Some(self.tell_view_call(call)),
+            _ => None,
+        }
     }
 
     /// Returns a fact for each record of a node.
@@ -67,7 +78,7 @@ impl World {
     }
 }
 
-pub(crate) fn tell_call(call: &Call) -> String {
+fn tell_call(call: &Call) -> String {
     // A ballot is shown as its round and the position of its leader among the voters.
     let number = |ballot: &u64| match (ballot / MAX_VOTERS as u64, ballot % MAX_VOTERS as u64) {
         (0, _) => "ballot 0".to_owned(),

@@ -7,7 +7,6 @@ use crate::check::scenario::ScriptStep;
 use crate::check::world::cluster::copy;
 use crate::check::world::events::jobs::JobStep;
 use crate::check::world::events::replication::FeedStep;
-use crate::check::world::shell::jobs::ForJobs;
 use crate::check::world::state::{Rest, WorldState};
 use crate::check::world::store::data::{Entry, Labels};
 use crate::check::world::{Deed, Move, Step, World};
@@ -103,14 +102,14 @@ pub struct JobConnection {
 impl Item<Labels> {
     pub(crate) fn described(&self) -> JobItem {
         match self {
-            Self::Key(key, label) => JobItem::Key { key: *key, copy: copy(*label) },
+            Self::Key(key, value) => JobItem::Key { key: *key, copy: copy(value.label) },
             Self::Message(message) => JobItem::Message(message.clone()),
         }
     }
 }
 
 impl World {
-    /// Describes an entry of a stream, unless it is a report of slots.
+    /// Describes an entry of a stream, unless it is a report of slots or a mark.
     pub(crate) fn described(&self, s: &Rest, entry: &Entry) -> Option<ReplicaEntry> {
         Some(match entry {
             Entry::Change(change) => {
@@ -119,7 +118,7 @@ impl World {
             }
             Entry::Trim(slots) => ReplicaEntry::Trim(slots.clone()),
             Entry::Notice(notice) => ReplicaEntry::Notice(notice.clone()),
-            Entry::Report(_) => return None,
+            Entry::Report(_) | Entry::Mark(_) => return None,
         })
     }
 
@@ -170,9 +169,7 @@ impl World {
             | JobStep::ArrivesLate(given)
             | JobStep::IsHeldUp(given)
             | JobStep::IsLost(given) => {
-                let ForJobs::Input(input) = self.contents.job_inputs.get(given.input()).clone() else {
-                    return None;
-                };
+                let input = self.contents.job_inputs.get(given.input()).input()?.clone();
                 match step {
                     JobStep::IsHeldUp(_) => JobDeed::IsHeldUp { node: n(given.node), input },
                     JobStep::IsLost(_) => JobDeed::IsLost { node: n(given.node), input },

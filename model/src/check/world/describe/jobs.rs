@@ -9,7 +9,7 @@ use crate::check::world::events::jobs::JobStep;
 use crate::check::world::shell::jobs::ForJobs;
 use crate::check::world::state::{Life, Rest};
 use crate::check::world::{Move, World, WorldState};
-use crate::migration::{End, JobEffect, JobInput, JobName, Message, Notice, Outcome, Role, Task};
+use crate::migration::{End, JobEffect, JobName, Message, Notice, Outcome, Role, Task};
 use crate::types::slot::SlotSet;
 
 impl World {
@@ -93,8 +93,8 @@ impl World {
                 JobDeed::Repeats { replica, master, .. } => {
                     Some(Arrow { from: master, to: replica, opener: replica, is_migrate: true })
                 }
-                JobDeed::Gets { node, input: JobInput::Called { from, .. }, .. } => {
-                    let from = (0..self.shape.nodes).find(|&n| node_id(n) == from)?;
+                JobDeed::Gets { node, input, .. } => {
+                    let from = (0..self.shape.nodes).find(|&n| Some(node_id(n)) == input.caller())?;
                     Some(Arrow { from, to: node, opener: from, is_migrate: false })
                 }
                 _ => None,
@@ -215,6 +215,13 @@ impl World {
             if let ForJobs::Input(input) = self.contents.job_inputs.get(call.input()) {
                 all.push(format!("on the bus: {}", self.tell_call_to(call.node.into(), input)));
             }
+        }
+        for (from, to, ack) in self.acks_under_way(s) {
+            all.push(format!(
+                "on the replication connection from {} to {}: {ack}",
+                self.name(from),
+                self.name(to)
+            ));
         }
         for (replica, feed) in (0..).zip(&self.traffic(s).feeds) {
             let Some(feed) = feed.as_ref().filter(|_| self.shape.jobs) else { continue };

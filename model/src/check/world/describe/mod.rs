@@ -9,6 +9,7 @@ pub(super) mod handover;
 pub(super) mod job_deeds;
 mod jobs;
 pub(super) mod print;
+pub(super) mod views;
 
 /// A message between two nodes, by their positions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

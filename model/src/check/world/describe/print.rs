@@ -9,7 +9,7 @@ use crate::check::world::state::departed::CopyStep;
 use crate::check::world::state::{Disk, Label, Life, Op, OperatorPhase, WorldState};
 use crate::check::world::store::messages::What;
 use crate::check::world::{Move, World};
-use crate::input::{Input, Timer};
+use crate::input::Timer;
 use crate::message::{Body, Heartbeat};
 use crate::protocol::election::Election;
 use crate::protocol::invitation::is_invitation;
@@ -27,6 +27,7 @@ pub(crate) fn verb(op: Op) -> &'static str {
     match op {
         Op::Write => "SET",
         Op::Delete => "DEL",
+        Op::Read => "GET",
     }
 }
 
@@ -216,6 +217,7 @@ impl World {
                 let to = self.told_to_ask(s, ask.to, ask.key, request);
                 format!("{who} follows its {word} to {}, and is sent on -> {to}", n(ask.to))
             }
+            Move::Gate { node, step } => self.tell_gate_step(s, node, step),
             Move::Fault(incident) => incident.in_words(n),
             Move::Restart { node } => format!("{} starts from its nodes.conf", n(node)),
             Move::WriteBack { node } => format!("what {} wrote becomes durable", n(node)),
@@ -272,8 +274,10 @@ impl World {
             return "?".into();
         };
         let acted = self.acted(s, s, Move::Command { operator });
-        let refused = refused(acted.and_then(|acted| self.outcome(acted).refused.clone()));
-        let family = if matches!(input, Input::Publish { .. }) { "" } else { "CLUSTER " };
+        let why = acted.and_then(|acted| self.outcome(acted).refused.clone());
+        let refused =
+            refused(why.map(|it| if self.shape.views { self.with_names_in(&it) } else { it.to_string() }));
+        let family = ScriptStep::family(input);
         let (who, node) = (self.operator(operator), &self.scenario.nodes[*at].name);
         format!("{who} at {node}: {family}{text}{refused}")
     }

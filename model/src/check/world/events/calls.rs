@@ -169,8 +169,7 @@ impl World {
     /// Queues the calls among the effects of a step. A queue has each call once.
     pub(crate) fn send_calls(&self, s: &mut Rest, from: usize, effects: &[JobEffect]) {
         for effect in effects.iter().filter(|_| self.shape.streams) {
-            if let JobEffect::Call { to, call } = effect
-                && let Some(call) = self.call_to(from, to, call)
+            if let Some(call) = self.call_in(from, effect)
                 && !s.nodes[usize::from(call.node)].life.has_ended()
                 && !self.traffic(s).calls.contains(&(from as u8, call))
             {
@@ -188,7 +187,7 @@ impl World {
         }
     }
 
-    fn dequeue(&self, s: &mut Rest, call: Given) {
+    pub(super) fn dequeue(&self, s: &mut Rest, call: Given) {
         if let Some(at) = self.traffic(s).calls.iter().position(|(_, it)| *it == call) {
             self.change_traffic(s, |traffic| traffic.calls.remove(at));
         }
@@ -228,6 +227,9 @@ impl World {
     /// Returns the calls that a node may send now: its requests, and its answers to those of other nodes.
     fn calls_of(&self, s: &Rest, from: usize) -> Vec<Given> {
         let mut all: Vec<Given> = self.requests(s, from).map(|(_, request)| request).collect();
+        if self.shape.views {
+            all.extend(self.contents.statuses(s.nodes[from].state));
+        }
         for asker in (0..self.shape.nodes).filter(|&node| s.runs(node)) {
             let asked = self
                 .requests(s, asker)
@@ -290,7 +292,7 @@ impl World {
     }
 
     /// Returns the calls that a node sends when it gets an input, as far as they can arrive now.
-    fn sent_after<'a>(&'a self, s: &'a Rest, given: Given) -> impl Iterator<Item = Given> {
+    pub(super) fn sent_after<'a>(&'a self, s: &'a Rest, given: Given) -> impl Iterator<Item = Given> {
         let sent = self.calls_after(s, given).iter().copied();
         sent.filter(move |call| self.reaches(s, given.node.into(), call.node.into()))
     }
@@ -339,23 +341,23 @@ impl World {
         voters.filter(|&voter| self.reaches(s, node, voter.into())).count() >= record.terms().majority()
     }
 
-    fn reaches(&self, s: &Rest, from: usize, to: usize) -> bool {
+    pub(super) fn reaches(&self, s: &Rest, from: usize, to: usize) -> bool {
         to == from || to < self.shape.nodes && s.runs(to) && self.open_both(s, from, to)
     }
 
     /// Returns whether a running replica can execute an entry of its stream.
-    fn feeds_are_busy(&self, s: &Rest) -> bool {
+    pub(super) fn feeds_are_busy(&self, s: &Rest) -> bool {
         self.traffic(s).feeds.iter().enumerate().any(|(node, feed)| {
             feed.as_ref()
                 .is_some_and(|it| !it.unread.is_empty() && s.runs(node) && self.open_both(s, node, it.source))
         })
     }
 
-    fn outcome_of(&self, s: &Rest, given: Given) -> &Outcome {
+    pub(super) fn outcome_of(&self, s: &Rest, given: Given) -> &Outcome {
         self.contents.step(s.actor(given.node.into()), In::Job(given.input()))
     }
 
-    pub(super) fn given(&self, node: usize, input: JobInput) -> Given {
+    pub(crate) fn given(&self, node: usize, input: JobInput) -> Given {
         Given::new(node, self.contents.job_inputs.id(ForJobs::Input(input)))
     }
 }

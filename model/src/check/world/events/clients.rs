@@ -11,8 +11,10 @@ use crate::check::environment::methods::*;
 use crate::check::explore::StepKind;
 use crate::check::world::events::sink::Events;
 use crate::check::world::state::{Label, Op, PendingRedirect, Rest};
+use crate::check::world::store::data::Value;
 use crate::check::world::store::edit::Next;
 use crate::check::world::{Move, World};
+use crate::route::{RequestKind, Route};
 
 impl PendingRedirect {
     /// Returns the request with which the client follows this redirection.
@@ -62,7 +64,21 @@ impl World {
             };
             steps.add(what, StepKind::Neither, &mut next);
         };
+        if who.conduct.reads && self.may_write(s) && self.takes_read(s, request) {
+            self.tried.client_acted(client);
+            add(self.executed(s, client, request, Op::Read), Some(Op::Read), None);
+        }
         match request.answer(self, s, who.conduct) {
+            Answer::Served { .. } if self.may_write(s) && self.shape.views => {
+                // The deletion of a missing key is a read.
+                let deletes = who.conduct.deletes && self.has_key(s, request.node, request.key);
+                for (op, _) in
+                    [(Op::Write, who.conduct.writes), (Op::Delete, deletes)].into_iter().filter(|it| it.1)
+                {
+                    self.tried.client_acted(client);
+                    add(self.executed(s, client, request, op), Some(op), None);
+                }
+            }
             Answer::Served { counts } if self.may_write(s) => {
                 self.tried.client_acted(client);
                 let ops = [(Op::Write, who.conduct.writes), (Op::Delete, who.conduct.deletes)];
@@ -85,6 +101,18 @@ impl World {
         }
     }
 
+    fn takes_read(&self, s: &Rest, Request { node, key, asking, .. }: Request) -> bool {
+        self.executes_reads(s, node)
+            && self.route(s, node, key, RequestKind { asking, ..RequestKind::default() }) == Route::Serve
+    }
+
+    pub(crate) fn executes_reads(&self, s: &Rest, node: usize) -> bool {
+        let is_loading = self.shape.streams && self.data(s, node).is_loading();
+        let is_paused = self.holds_writes(s, node)
+            && (self.scenario.pauses_reads(node) || self.core(s, node).holds_reads(self.config(s, node)));
+        s.runs(node) && !is_loading && !is_paused
+    }
+
     /// Returns the world after the node has executed and acknowledged the operation.
     fn served(&self, s: &Rest, at: usize, key: usize, op: Op, legitimate: bool) -> Next {
         let mut next = s.next();
@@ -105,8 +133,8 @@ impl World {
         self.pay_for_write(&mut next, key, legitimate);
         let own = match (op, legitimate) {
             (Op::Delete, _) => Label::None,
-            (Op::Write, true) => Label::Latest,
-            (Op::Write, false) => Label::Foreign,
+            (_, true) => Label::Latest,
+            (_, false) => Label::Foreign,
         };
         self.put_as(&mut next, at, key, own, legitimate);
         next
@@ -131,7 +159,9 @@ impl World {
     fn put_as(&self, s: &mut Rest, at: usize, key: usize, label: Label, is_acknowledged: bool) {
         // A deletion also takes a key from a disk if the memory lacks it.
         s.keys[key].disk[at] = Label::None;
-        self.write(s, at, key, label, is_acknowledged);
+        // A linearizable world gets here only for the values at its start.
+        let seen = (self.shape.views && label == Label::Latest).into();
+        self.write(s, at, key, Value { label, seen }, is_acknowledged);
     }
 
     /// Sets the copy of a key at a node, in memory and on disk.

@@ -34,6 +34,7 @@ impl World {
                             );
                         }
                     }
+                    self.cut_files(s, node, steps);
                     let room = s.nodes[node].disk == Disk::Free;
                     for mut next in self.spend_on_node(s, FaultKind::FullDisk, node).filter(|_| room) {
                         next.nodes[node].disk = Disk::Full;
@@ -70,6 +71,7 @@ impl World {
             self.job_faults(s, steps);
             self.stream_faults(s, steps);
             self.call_faults(s, steps);
+            self.early_ballots(s, steps);
         }
         self.taken_addresses(s, steps);
         self.time_limits(s, steps);
@@ -128,7 +130,7 @@ impl World {
     pub(crate) fn close_budgets(&self, s: &mut Rest) {
         let Some(most) = self.scenario.options.most_faults else { return };
         let counts =
-            |&n: &usize| !matches!(self.accounts[n].kind, FaultKind::MoreElections | FaultKind::LostReply);
+            |&n: &usize| !self.accounts[n].kind.is_limit() && self.accounts[n].kind != FaultKind::LostReply;
         let counted = || (0..self.accounts.len()).filter(counts);
         let spent: u32 = counted().map(|n| u32::from(self.full_budgets[n] - s.budgets[n])).sum();
         if spent >= most.into() {
@@ -158,6 +160,21 @@ impl World {
         }
         self.end_process(&mut base, node, kind, steps.from);
         self.finish_crash(base, &[node], doing, steps);
+    }
+
+    fn cut_files(&self, s: &Rest, node: usize, steps: &mut Events<'_>) {
+        let is_shared = || {
+            let core = self.core(s, node);
+            core.shard_view().is_some_and(|view| view.members().count() > 1) && !core.is_choosing_view()
+        };
+        for is_torn in [false, true] {
+            for mut next in self.spend_on_node(s, FaultKind::CutFile, node).filter(|_| is_torn || is_shared())
+            {
+                self.change_keeper(&mut next, node, |keeper| keeper.is_cut = is_torn);
+                let what = Move::Fault(FaultKind::CutFile.at(node).then(is_torn.into()));
+                self.crash(next, node, FaultKind::CutFile, (what, StepKind::Fault), steps);
+            }
+        }
     }
 
     /// Applies the end of a node's process to the world. `from` is the world before the step.
@@ -194,6 +211,7 @@ impl World {
         let exit = match kind {
             FaultKind::Death => Exit::Death,
             FaultKind::Power => Exit::PowerFailure,
+            FaultKind::CutFile => Exit::Cut { is_torn: self.keeper(base, node).is_cut },
             _ => Exit::Crash,
         };
         self.lose_connections(base, node);
@@ -229,7 +247,7 @@ impl World {
     }
 
     /// Starts a node again from its `nodes.conf`, with the data on its disk.
-    fn restart(&self, s: &Rest, node: usize, steps: &mut Events<'_>) {
+    pub(crate) fn restart(&self, s: &Rest, node: usize, steps: &mut Events<'_>) {
         let Some(mut next) = self.time_to_restart(s, node) else { return };
         if self.shape.streams {
             if self.joins_with_files(&mut next, node, steps) {
@@ -277,6 +295,7 @@ impl World {
         self.forget_unread_files(&mut next);
         next.nodes[node].state = self.starting_content(steps.from, node);
         self.replicas_await_sync(&mut next, node);
+        self.change_keeper(&mut next, node, |keeper| keeper.is_cut = false);
         let outcome = self.contents.step(next.actor(node), In::Restart(next.nodes[node].saved));
         if outcome.unsaved {
             // The node refuses to start, because it cannot save its state.
@@ -295,7 +314,10 @@ impl World {
     /// Returns what a node that is down would do at a start.
     fn admission(&self, s: &Rest, node: usize) -> Admission {
         // An inquiry copies tables, which a node without questions does not need.
-        if self.config(s, node).rules.start_asks_peers { self.inquire(s, node).1 } else { Admission::Join }
+        match self.config(s, node).rules.start_asks_peers.then(|| self.inquire(s, node).1) {
+            Some(admission) if !self.joins_at_once(s, node, &admission) => admission,
+            _ => Admission::Join,
+        }
     }
 
     /// Gives a full disk room again. A running node that has failed to save its state saves it now.

@@ -11,6 +11,7 @@ use crate::check::world::state::{Disk, Life, Rest};
 use crate::check::world::store::edit::Next;
 use crate::shard::admission::Admission;
 use crate::state::NodeState;
+use crate::views;
 
 impl World {
     /// Finds the steps in which the files of a running node catch up with its memory, and in which its
@@ -30,11 +31,21 @@ impl World {
                 &mut next,
             );
         }
+        if files.buffered.is_some() {
+            let mut next = s.next();
+            self.write_buffer(&mut next, node);
+            self.watch_files(&mut next, node);
+            steps.add(DataStep::Writes.at(node), StepKind::Fair, &mut next);
+        }
         if files.durable != files.written || has_room && files.has_unsynced_journal() {
             let mut next = s.next();
             self.fsync(&mut next, node);
             self.watch_files(&mut next, node);
             steps.add(DataStep::Syncs.at(node), StepKind::Fair, &mut next);
+        }
+        // A linearizable world keeps all files, but only a start reads the reports.
+        if self.shape.views && !self.may_start_again(s, node) {
+            return;
         }
         let mut next = s.next();
         self.report_and_confirm(&mut next, node);
@@ -59,7 +70,7 @@ impl World {
     }
 
     fn may_start_again(&self, s: &Rest, node: usize) -> bool {
-        let kinds = [FaultKind::Crash, FaultKind::Power, FaultKind::Absence];
+        let kinds = [FaultKind::Crash, FaultKind::Power, FaultKind::Absence, FaultKind::CutFile];
         match s.nodes[node].life {
             Life::Down | Life::Absent | Life::Stopped => true,
             Life::Up | Life::Paused => {
@@ -69,12 +80,12 @@ impl World {
         }
     }
 
-    /// Removes the files from which no start can follow, so that they make no further states.
+    /// Removes the files from which no start can follow, so that they make no further states. A gate reads them.
     pub(crate) fn forget_unread_files(&self, s: &mut Rest) {
         for node in (0..self.shape.nodes).filter(|_| self.shape.streams) {
-            if !self.may_start_again(s, node) {
+            if !self.may_start_again(s, node) && !self.shape.views {
                 self.change_data(s, node, |data| data.files = None);
-            } else if !self.may_strike(s, node, &[FaultKind::Power]) {
+            } else if !self.may_lose_power(s, node) {
                 self.change_files(s, node, |files| files.durable = files.written.clone());
                 if self.data(s, node).files.as_ref().is_some_and(|it| !it.barriers.is_empty()) {
                     self.watch_files(s, node);
@@ -83,15 +94,23 @@ impl World {
         }
     }
 
-    /// Returns the content with which a node that is down starts: its shell has the imports of its files.
+    /// Returns the content with which a node that is down starts: its shell has what it has found in its files.
     pub(crate) fn starting_content(&self, s: &Rest, node: usize) -> u32 {
         let facts = self.contents.facts(s.nodes[node].state);
-        match self.shape.streams.then(|| self.data(s, node).imports.clone()).filter(|it| !it.is_empty()) {
-            Some(imports) => self
-                .contents
-                .intern_with(NodeState::clone(&facts.state), Shell { imports, ..facts.shell.clone() }),
-            None => s.nodes[node].state,
+        let imports = if self.shape.streams { self.data(s, node).imports.clone() } else { Vec::new() };
+        let found = self.shape.views.then(|| self.found_files(s, node)).flatten();
+        if imports.is_empty() && found.is_none() {
+            return s.nodes[node].state;
         }
+        self.contents
+            .intern_with(NodeState::clone(&facts.state), Shell { imports, found, ..facts.shell.clone() })
+    }
+
+    /// Returns whether a node that starts has a view, which makes it join in spite of this decision.
+    pub(super) fn joins_at_once(&self, s: &Rest, node: usize, admission: &Admission) -> bool {
+        self.shape.views
+            && self.contents.saved.get(s.nodes[node].saved).has_view
+            && views::joins_at_once(admission).is_some()
     }
 
     /// Finds the steps of a node that starts, before it joins. Returns whether it joins now: `next` has its
@@ -100,6 +119,10 @@ impl World {
         let s = steps.from;
         let (inquiry, admission) = self.inquire(s, node);
         match admission {
+            _ if self.joins_at_once(s, node, &admission) => {
+                self.join(next, node);
+                return true;
+            }
             Admission::Join => {
                 self.meet_replicas(next, node, &inquiry);
                 self.join(next, node);

@@ -7,9 +7,10 @@ use crate::check::scenario::FaultKind;
 use crate::check::world::World;
 use crate::check::world::shell::{by_ip, position_of};
 use crate::check::world::state::{KeyCell, Label, Life, Rest};
-use crate::check::world::store::data::{Change, Data, Labels, Write, Writes};
+use crate::check::world::store::data::{Change, Data, Labels, Value, Write, Writes};
 use crate::check::world::store::traffic::Connection;
 use crate::config::Config;
+use crate::shard::durability::Fsync;
 use crate::state::{NodeState, Saved};
 use crate::types::address::Address;
 use crate::types::id::NodeId;
@@ -68,11 +69,15 @@ impl Host<Labels> for World {
     }
 
     fn may_lose_power(&self, s: &Rest, node: usize) -> bool {
-        self.may_strike(s, node, &[FaultKind::Power])
+        self.may_strike(s, node, &[FaultKind::Power, FaultKind::CutFile])
     }
 
-    fn masters_sync(&self, _: &Rest) -> bool {
-        self.scenario.streams.as_ref().is_some_and(|streams| streams.masters_sync)
+    fn appendfsync(&self, _: &Rest) -> Option<Fsync> {
+        self.stream_spec().appendfsync()
+    }
+
+    fn buffers_writes(&self, _: &Rest) -> bool {
+        self.shape.views
     }
 
     fn time(&self, s: &Rest) -> u64 {
@@ -87,8 +92,11 @@ impl Host<Labels> for World {
         Slot::new(self.scenario.keys[key].slot)
     }
 
-    fn value(&self, s: &Rest, node: usize, key: usize) -> Label {
-        s.keys[key].memory[node]
+    fn value(&self, s: &Rest, node: usize, key: usize) -> Value {
+        let last = || self.shards(s).last_write(self.data(s, node).keys, key);
+        let seen =
+            self.shape.views.then(last).flatten().map_or(0, |number| self.shards(s).writes[number].seen);
+        Value { label: s.keys[key].memory[node], seen }
     }
 
     fn has_keys(&self, s: &Rest, node: usize) -> bool {
@@ -103,18 +111,11 @@ impl Host<Labels> for World {
         old & !chosen | new & chosen
     }
 
-    fn new_change(&self, s: &mut Rest, key: usize, label: Label, is_acknowledged: bool) -> Change {
-        let write =
-            Write { key: key as u8, label, is_last: is_acknowledged && self.excuses && self.shape.jobs };
-        if !self.shape.streams {
-            return Change::Plain(write);
-        }
-        self.change_shards(s, |all| {
-            all.is_beyond |= all.writes.len() == Writes::BITS as usize;
-            all.writes.truncate(Writes::BITS as usize - 1);
-            all.writes.push(write);
-            Change::Numbered(all.writes.len() as u8 - 1)
-        })
+    fn new_change(&self, s: &mut Rest, key: usize, value: Value, is_acknowledged: bool) -> Change {
+        let is_last = is_acknowledged && self.excuses && self.shape.jobs;
+        let request = value.seen.checked_ilog2().filter(|_| is_acknowledged).unwrap_or(0) as u8;
+        let write = Write { is_last, request, ..Write::of(key, value) };
+        if self.shape.streams { self.numbered(s, write) } else { Change::Plain(write) }
     }
 
     #[inline]

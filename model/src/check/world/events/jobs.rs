@@ -151,7 +151,8 @@ impl World {
         let waits = |node: usize| s.runs(node) && self.core(s, node).waiting_job().is_some();
         self.shape.jobs
             && (self.traffic(s).connections.iter().any(is_busy)
-                || self.shape.streams && (0..self.shape.nodes).any(waits))
+                || self.shape.streams && (0..self.shape.nodes).any(waits)
+                || self.views_are_busy(s))
     }
 
     pub(crate) fn jobs_at(&self, s: &Rest, node: usize) -> &[Job] {

@@ -4,7 +4,7 @@ use crate::check::environment::clients::Serving;
 use crate::check::questions::{Condition, Fact, Moment, Question, States, found_number};
 use crate::check::world::World;
 use crate::check::world::events::held_replies::Reply;
-use crate::check::world::state::{Disk, Life, OperatorPhase, Rest, WorldState};
+use crate::check::world::state::{Disk, Label, Life, OperatorPhase, Rest, WorldState};
 use crate::check::world::store::contents::Facts;
 use crate::check::world::store::data::Labels;
 use crate::route::RouteTable;
@@ -56,6 +56,10 @@ impl Serving<Labels> for World {
     fn holds_writes(&self, s: &Rest, node: usize) -> bool {
         let facts = self.contents.facts(s.nodes[node].state);
         facts.writes_stopped || facts.writes_paused
+    }
+
+    fn has_key(&self, s: &Rest, node: usize, key: usize) -> bool {
+        s.keys[key].memory[node] != Label::None
     }
 
     fn is_waking(&self, s: &Rest, node: usize) -> bool {

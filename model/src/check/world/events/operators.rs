@@ -68,8 +68,8 @@ impl World {
                 self.tried.step_done(number.into());
                 self.passes(s, who, line, Move::WaitIsOver { operator }, steps);
             }
-            Turn::Command(_) if s.operators[who].awaited.is_some() => {}
-            Turn::Command(node) => self.sends_command(s, who, line, node, steps),
+            Turn::Command(_) if s.operators[who].awaited.is_some() || self.awaits_view(s, who, steps) => {}
+            Turn::Command(node) => self.sends_command(s, who, node, steps),
             Turn::Move(_) if scripts.moves_at(line, MoveKind::Drop) => self.drops(s, who, line, steps),
             Turn::Move(all) if all.is_empty() => {
                 if self.lets_depart(s, who, None, steps) {
@@ -80,7 +80,8 @@ impl World {
         }
     }
 
-    fn sends_command(&self, s: &Rest, who: usize, line: usize, node: usize, steps: &mut Events<'_>) {
+    pub(super) fn sends_command(&self, s: &Rest, who: usize, node: usize, steps: &mut Events<'_>) {
+        let line = usize::from(s.operators[who].at);
         let (operator, repeats) = (who as u8, self.scripts[who].refusal(line) == Refusal::Waits);
         let held = self.told_before(s, who).map(|(_, subject, told)| Reply::SetSlot(subject, told));
         let acks = self.replicas_repeat(s, who, steps);

@@ -50,7 +50,7 @@ impl World {
     }
 
     /// Saves the data of a node that shuts down. Returns false while it has to wait.
-    fn gets_ready_to_end(&self, s: &Rest, next: &mut Rest, node: usize) -> bool {
+    fn gets_ready_to_end(&self, s: &Rest, next: &mut Next, node: usize) -> bool {
         if !s.runs(node) || (0..self.shape.nodes).any(|replica| self.is_catching_up(s, replica, node)) {
             return false;
         }
@@ -59,8 +59,9 @@ impl World {
                 // A server that cannot save its snapshot does not end.
                 DataFiles::Snapshot if s.nodes[node].disk != Disk::Free => return false,
                 DataFiles::Snapshot => self.save(next, node, self.core(s, node).job_notices()),
-                _ => self.fsync(next, node),
+                _ => self.make_durable(next, node),
             }
+            self.end_views(next, node);
         }
         true
     }

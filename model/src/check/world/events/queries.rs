@@ -9,6 +9,7 @@ use crate::check::world::state::{Actor, Rest};
 use crate::check::world::store::reads::{Asks, Query};
 use crate::check::world::store::traffic::Given;
 use crate::migration::{Call, JobEffect, JobInput};
+use crate::views;
 
 /// All that a step learns from a query.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -60,12 +61,18 @@ impl World {
                 _ => false,
             }),
             Asks::Calls => Answer::Calls(contents.calls.answer(step(), |&step| {
-                let calls = contents.outcome(step).jobs.iter().filter_map(|effect| match effect {
-                    JobEffect::Call { to, call } => self.call_to(at, to, call),
-                    _ => None,
-                });
+                let calls = contents.outcome(step).jobs.iter().filter_map(|effect| self.call_in(at, effect));
                 calls.collect()
             })),
+        }
+    }
+
+    /// Returns the call that an effect of a node sends.
+    pub(super) fn call_in(&self, from: usize, effect: &JobEffect) -> Option<Given> {
+        match effect {
+            JobEffect::Call { to, call } => self.call_to(from, to, call),
+            JobEffect::View(views::Effect::Call(to, call)) => self.call_about_view(from, to, call),
+            _ => None,
         }
     }
 

@@ -17,6 +17,7 @@ use crate::check::world::store::edit::Next;
 use crate::check::world::{Doing, Move, World};
 use crate::migration::JobInput;
 use crate::protocol::manual_failover::ManualFailover;
+use crate::views;
 
 /// A step of a replica in a world with jobs and without `[streams]`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -225,13 +226,18 @@ impl World {
                 match self.entries_ahead(s, node)?.first()? {
                     Entry::Report(report) => return Some(In::MasterSlots(*report)),
                     Entry::Notice(notice) => JobInput::FromMaster(notice.clone()),
-                    Entry::Change(_) | Entry::Trim(_) => return None,
+                    Entry::Change(_) | Entry::Trim(_) | Entry::Mark(_) => return None,
                 }
             }
             Move::Job(JobStep::Feed { step: FeedStep::Syncs(source), .. }) => {
                 JobInput::Loaded(self.core(s, source.into()).job_notices())
             }
-            Move::Data { step: DataStep::LoadsDump, .. } if self.shape.jobs => {
+            Move::Data { step: DataStep::DropsData, .. }
+                if self.shape.views && self.keeper(s, node).gate.has_name() =>
+            {
+                JobInput::View(views::Input::DumpArrives)
+            }
+            Move::Data { step: DataStep::LoadsDump, .. } if self.shape.jobs || self.shape.views => {
                 JobInput::Loaded(self.data(s, node).dump.as_ref()?.notices.clone())
             }
             _ => return None,

@@ -96,6 +96,9 @@ impl<'a> Events<'a> {
         if self.world.shape.jobs && self.world.traffic(next).is_beyond(self.world.shape.streams) {
             return self.cut(what, kind, Bound::Traffic, next);
         }
+        if self.world.shape.views {
+            self.world.tend_gates(self.from, next, what);
+        }
         next.tidy(self.world.shape);
         if self.world.shape.wakings {
             self.world.end_wakings(next);

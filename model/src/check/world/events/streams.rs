@@ -35,6 +35,8 @@ pub(crate) enum DataStep {
     TimesOut,
     /// A node saves a snapshot, or ends the rewrite of its append-only file.
     Saves,
+    /// The append-only file gets the writes in its buffer.
+    Writes,
     /// The append-only file becomes durable, or the journal of an import.
     Syncs,
     /// The other nodes hear how far the files of a node go.
@@ -48,6 +50,10 @@ pub(crate) enum DataStep {
 impl DataStep {
     pub(crate) fn at(self, node: usize) -> Move {
         Move::Data { node: node as u8, step: self }
+    }
+
+    pub(crate) fn is_of_files(self) -> bool {
+        matches!(self, Self::Saves | Self::Writes | Self::Syncs | Self::ReportsFiles)
     }
 }
 

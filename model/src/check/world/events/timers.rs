@@ -129,6 +129,7 @@ impl World {
                 facts(master).manual == ManualFailover::Stopped(node_id(node))
                     && facts(master).knows >> node & 1 == 1
                     && self.has_news_for(s, master, node, false)
+                    || self.views_are_busy(s)
             }
             ManualFailover::CatchingUp(_) => {
                 // A master that has stopped its writes closes no record, and so gives no full copy.
@@ -136,7 +137,7 @@ impl World {
                 self.source_of_data(s, node) == Some(master as u8)
                     && (!needs_copy || facts(master).state.gives_full_copies())
             }
-            ManualFailover::Ready => self.repeated_request(s, node).is_some(),
+            ManualFailover::Ready => self.repeated_request(s, node).is_some() || self.views_are_busy(s),
             ManualFailover::None | ManualFailover::Stopped(_) => false,
         }
     }

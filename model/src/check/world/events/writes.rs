@@ -43,7 +43,7 @@ impl World {
                 traffic.connections.iter_mut().flat_map(|it| &mut it.ends).flat_map(|end| &mut end.inbox)
             {
                 match item {
-                    Item::Key(key, label) if *key == of => *label = new(*label),
+                    Item::Key(key, value) if *key == of => value.label = new(value.label),
                     _ => {}
                 }
             }

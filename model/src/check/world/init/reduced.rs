@@ -38,7 +38,9 @@ impl Scenario {
     /// Says for each of [`SWITCHES`] whether it can have an effect, and what it relies on holds.
     fn fitting_reductions(&self) -> [bool; 6] {
         // A seeded fault may read anything, and a promise judges the steps that change nothing too.
+        // No test compares the reductions in a world with views.
         if self.mutation.is_some()
+            || self.linearizable
             || self.nodes.iter().any(|node| node.mutation.is_some())
             || promises::codes().any(|code| self.expect.contains_key(code))
         {

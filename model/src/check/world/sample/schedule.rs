@@ -12,12 +12,12 @@
 
 use crate::check::explore::StepKind;
 use crate::check::scenario::Incident;
+use crate::check::world::events::gate::GateStep;
 use crate::check::world::events::jobs::JobStep;
 use crate::check::world::events::replication::FeedStep;
 use crate::check::world::events::sink::{Events, Sink};
 use crate::check::world::events::streams::DataStep;
 use crate::check::world::links::{source, target};
-use crate::check::world::shell::jobs::ForJobs;
 use crate::check::world::shell::position_of;
 use crate::check::world::state::Rest;
 use crate::check::world::{Doing, Move, World};
@@ -151,6 +151,13 @@ impl World {
             (StepKind::Fair, Move::Restart { node } | Move::Fault(Incident { node, .. })) => {
                 self.scenario.options.scheduled_ends.then_some(Lane::new(Class::End, node, node))
             }
+            // An operator causes this input, at any moment.
+            (StepKind::Fair, _)
+                if self.shape.views
+                    && self.view_input_of(what).is_some_and(|it| it.withdrawal().is_some()) =>
+            {
+                None
+            }
             (StepKind::Fair, Move::Job(step)) => self.lane_of_job(s, step),
             (StepKind::Fair, Move::Heartbeat { from, to, .. }) => Some(Lane::new(Class::Heartbeat, to, from)),
             (StepKind::Fair, Move::Parked { link, .. } | Move::Message { link, .. }) => {
@@ -163,11 +170,14 @@ impl World {
                 Some(Lane::new(Class::Timer, node, node))
             }
             (StepKind::Fair, Move::WriteBack { node }) => Some(Lane::new(Class::Disk, node, node)),
-            (StepKind::Fair, Move::Data { node, step: DataStep::Saves | DataStep::Syncs })
-                if self.shape.jobs =>
-            {
-                Some(Lane::new(Class::Disk, node, node))
+            (
+                StepKind::Fair,
+                Move::Data { node, step: DataStep::Saves | DataStep::Writes | DataStep::Syncs },
+            ) if self.shape.jobs || self.shape.views => Some(Lane::new(Class::Disk, node, node)),
+            (StepKind::Fair, Move::Gate { node, step: GateStep::Hears(peer) }) => {
+                Some(Lane::new(Class::Stream, node, peer))
             }
+            (StepKind::Fair, Move::Gate { node, .. }) => Some(Lane::new(Class::Stream, node, node)),
             (StepKind::Fair, Move::Resync { node } | Move::HasAllData { node } | Move::Data { node, .. }) => {
                 Some(Lane::new(Class::Stream, node, node))
             }
@@ -192,11 +202,9 @@ impl World {
                 Some(Lane::new(Class::Stream, replica, replica))
             }
             JobStep::Gets(given) | JobStep::IsLost(given) => {
-                Some(match self.contents.job_inputs.get(given.input()) {
-                    ForJobs::Input(JobInput::Called { from, .. }) => {
-                        Lane::new(Class::Call, given.node, position_of(from)?)
-                    }
-                    _ => Lane::new(Class::Timer, given.node, given.node),
+                Some(match self.contents.job_inputs.get(given.input()).input().and_then(JobInput::caller) {
+                    Some(from) => Lane::new(Class::Call, given.node, position_of(&from)?),
+                    None => Lane::new(Class::Timer, given.node, given.node),
                 })
             }
             JobStep::Feed { step: FeedStep::Breaks, .. }

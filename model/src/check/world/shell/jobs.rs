@@ -11,6 +11,7 @@ use crate::input::Input;
 use crate::migration::{JobInput, JobName, Message, Notice, Wait};
 use crate::state::NodeState;
 use crate::types::slot::Slot;
+use crate::views;
 
 /// What the jobs of a node handle in one step of a world.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
@@ -18,15 +19,35 @@ pub(crate) enum ForJobs {
     Input(JobInput),
     /// [`Message::Applied`] arrives, and the process stalls until the time of the pause is over.
     Stall(JobName),
+    /// The node has made its file durable, and removes its boot id before it gets this input.
+    AfterFsync(JobInput),
 }
 
 impl ForJobs {
+    /// Returns the input that the step is about, unless the node stalls in it.
+    pub(crate) fn input(&self) -> Option<&JobInput> {
+        match self {
+            Self::Input(input) | Self::AfterFsync(input) => Some(input),
+            Self::Stall(_) => None,
+        }
+    }
+
     /// Returns the input with which the step begins.
     pub(super) fn first_input(&self) -> Input {
         Input::Job(match *self {
-            Self::Input(ref input) => input.clone(),
+            Self::Input(ref input) | Self::AfterFsync(ref input) => input.clone(),
             Self::Stall(job) => JobInput::Received { job, message: Message::Applied },
         })
+    }
+}
+
+impl JobInput {
+    /// Returns the sender, if this is a call of a hand-over or about views.
+    pub(crate) fn caller(&self) -> Option<crate::NodeId> {
+        match self {
+            Self::Called { from, .. } | Self::View(views::Input::Called(from, _)) => Some(*from),
+            _ => None,
+        }
     }
 }
 
@@ -71,6 +92,10 @@ impl Stepping<'_> {
         } else if self.node.jobs().iter().any(|job| job.waits_for().is_some()) {
             self.give(Input::Job(JobInput::ProceedAll));
         }
+    }
+
+    pub(super) fn give_view(&mut self, input: views::Input) {
+        self.give(Input::Job(JobInput::View(input)));
     }
 
     /// Takes one step of the core, and checks it against the specification.

@@ -9,9 +9,11 @@ use super::{Taken, promises};
 use crate::check::properties::{s4_epoch_monotone, s5_applies, s9_no_stale_owner_serve, s15_promise_kept};
 use crate::check::world::ballots::{Ballot, ballot};
 use crate::check::world::store::contents::Contents;
+use crate::check::world::store::traffic::Given;
 use crate::config::Config;
 use crate::effect::{Effect, Reply, Stamp};
 use crate::migration::JobEffect;
+use crate::views::{self, Call};
 
 /// Properties that can be judged by one node's step alone, as bits of [`Outcome::wrong`].
 pub(crate) const WRONG: [(&str, u8); 3] = [("S4", 1), ("S9", 4), ("S15", 8)];
@@ -64,6 +66,10 @@ pub(crate) struct Outcome {
     pub(crate) is_unrefined: bool,
     /// What the shell has to do for jobs, after all other effects.
     pub(crate) jobs: Vec<JobEffect>,
+    /// The statuses of views that the step sends. Like routine heartbeats, they are not queued.
+    pub(crate) statuses: Box<[Given]>,
+    /// The step has changed what nodes.conf has of the views, and has not asked for an fsync.
+    pub(crate) leaves_views_unsaved: bool,
 }
 
 impl Outcome {
@@ -82,6 +88,11 @@ impl Outcome {
             || !self.jobs.is_empty()
             || !self.broken.is_empty()
     }
+}
+
+/// Whether a world has no step for an effect of the views.
+fn is_routine(effect: &JobEffect) -> bool {
+    matches!(effect, JobEffect::View(views::Effect::Log(_) | views::Effect::Call(_, Call::Status { .. })))
 }
 
 impl Contents {
@@ -103,7 +114,13 @@ impl Contents {
             joins_shard: false,
             tells_replicas: false,
             is_unrefined: taken.unrefined.is_some(),
-            jobs: taken.effects.of_jobs().cloned().collect(),
+            jobs: taken.effects.of_jobs().filter(|effect| !is_routine(effect)).cloned().collect(),
+            statuses: self.statuses_in(taken.after.me(), taken.effects.of_jobs()).collect(),
+            leaves_views_unsaved: taken.input.is_some()
+                && !taken.unsaved
+                && taken.after.knows_views()
+                && !taken.effects.0.contains(&Effect::Persist { fsync: true })
+                && taken.before.saved_views() != taken.after.saved_views(),
             refused: None,
             wrong: WRONG
                 .iter()

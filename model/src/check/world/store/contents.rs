@@ -22,12 +22,14 @@ use crate::check::world::tried::Answers;
 use crate::config::Config;
 use crate::input::{Input, Timer};
 use crate::message::Message;
+use crate::migration::{JobEffect, JobInput};
 use crate::protocol::election::Validity;
 use crate::protocol::manual_failover::ManualFailover;
 use crate::route::RouteTable;
 use crate::state::NodeState;
 use crate::types::id::NodeId;
 use crate::types::slot::Slot;
+use crate::views::{self, Call, Duty, Mistake};
 use crate::vocabulary::own_slots::OwnSlots;
 
 /// What the steps of a world need to know of a content.
@@ -60,6 +62,8 @@ pub(crate) struct Facts {
     pub(crate) has_todo: bool,
     /// The node's part in a manual failover.
     pub(crate) manual: ManualFailover,
+    /// What its gate needs while its state is saved. It is computed at the first use.
+    pub(crate) duty: OnceLock<Box<Duty>>,
     /// What its `nodes.conf` contains. It is computed at the first use.
     saved: OnceLock<u32>,
     /// What it tells its replicas of its slots. It is computed at the first use.
@@ -107,6 +111,10 @@ pub(crate) struct Contents {
     pub(crate) calls: Table<u32, Box<[Given]>, Mix>,
     /// The calls in which a node may tell the outcomes of its records, by the number of its state.
     pub(crate) outcomes: Table<u32, Vec<Given>, Mix>,
+    /// The statuses with which a node would answer the PONGs of its peers, by the number of its state.
+    statuses: Table<u32, Vec<Given>, Mix>,
+    /// The seeded fault of the views.
+    pub(crate) mistake: Option<Mistake>,
     epoch_capacity: u64,
     /// For each node, whether it is no candidate if it has not reached its master since its start.
     pub(crate) starts_outdated: Vec<bool>,
@@ -157,6 +165,8 @@ impl Contents {
             job_inputs: Interner::new(),
             calls: Table::new(),
             outcomes: Table::new(),
+            statuses: Table::new(),
+            mistake: scenario.mistake,
             epoch_capacity: scenario.options.epoch_capacity,
             // The age of its data has no bound, so the durations do not matter.
             starts_outdated: (0..scenario.nodes.len())
@@ -227,6 +237,32 @@ impl Contents {
         *facts.own_slots.get_or_init(|| self.own_slots.id(earlier.unwrap_or(&facts.state).own_slots()))
     }
 
+    /// Returns the status of the views that a node has for each peer.
+    pub(crate) fn statuses(&self, id: u32) -> &[Given] {
+        let state = &self.facts(id).state;
+        self.statuses
+            .answer(id, |_| self.statuses_in(state.me(), state.statuses_for_peers().iter()).collect())
+    }
+
+    /// Returns the statuses among the effects of a node.
+    pub(crate) fn statuses_in<'a>(
+        &self,
+        from: NodeId,
+        effects: impl Iterator<Item = &'a JobEffect>,
+    ) -> impl Iterator<Item = Given> {
+        effects.filter_map(move |effect| match effect {
+            JobEffect::View(views::Effect::Call(to, call @ Call::Status { .. })) => {
+                self.call_about_view(from, to, call)
+            }
+            _ => None,
+        })
+    }
+
+    pub(crate) fn call_about_view(&self, from: NodeId, to: &NodeId, call: &Call) -> Option<Given> {
+        let input = ForJobs::Input(JobInput::View(views::Input::Called(from, call.clone())));
+        Some(Given::new(position_of(to)?.into(), self.job_inputs.id(input)))
+    }
+
     /// Returns how nodes answered each command that was given.
     pub(crate) fn answers(&self) -> Answers<'_> {
         let mut all = Answers::new();
@@ -257,6 +293,8 @@ impl Contents {
             state = state.without_reports_of_failed();
         }
         state.scratch.has_no_offsets = !self.streams;
+        // No file and no other process passes it on.
+        self.mistake.into_iter().for_each(|mistake| state.seed_mistake(mistake));
         if self.streams {
             forget_unread_offsets(&mut state);
         } else {
@@ -339,6 +377,7 @@ impl Contents {
             outline,
             manual: state.manual_failover(),
             broken_routes: OnceLock::new(),
+            duty: OnceLock::new(),
             saved: OnceLock::new(),
             own_slots: OnceLock::new(),
             state,

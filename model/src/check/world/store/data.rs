@@ -6,10 +6,11 @@
 
 use crate::check::environment::host::Keys;
 use crate::check::environment::replication;
-use crate::check::explore::Interner;
+use crate::check::explore::{Interner, Mix};
 use crate::check::scenario::{MAX_NODES, StreamSpec};
 use crate::check::world::World;
 use crate::check::world::state::{Label, Rest};
+use crate::check::world::store::gates::Seen;
 
 pub(crate) type Data = replication::Data<Labels>;
 pub(crate) type Entry = replication::Entry<Labels>;
@@ -19,7 +20,7 @@ pub(crate) type Entry = replication::Entry<Labels>;
 pub(crate) struct Labels;
 
 impl Keys for Labels {
-    type Value = Label;
+    type Value = Value;
     type Change = Change;
     type Image = Writes;
     /// The number of a report about slots.
@@ -35,6 +36,13 @@ impl Keys for Labels {
             numbered => numbered,
         }
     }
+}
+
+/// The value of a key. Only a linearizable world notes the writes that have made it, also for a deleted key.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
+pub(crate) struct Value {
+    pub(crate) label: Label,
+    pub(crate) seen: Seen,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
@@ -55,6 +63,17 @@ pub(crate) struct Write {
     pub(crate) label: Label,
     /// Whether it is the last acknowledged change of the key. Only S6m in a world with jobs needs that.
     pub(crate) is_last: bool,
+    pub(crate) seen: Seen,
+    /// The number of its request in a linearizable world, or 0.
+    pub(crate) request: u8,
+    /// Whether it only repeats the value, and stands for a read.
+    pub(crate) is_read: bool,
+}
+
+impl Write {
+    pub(crate) fn of(key: usize, Value { label, seen }: Value) -> Self {
+        Self { key: key as u8, label, is_last: false, seen, request: 0, is_read: false }
+    }
 }
 
 /// The data of all nodes at one moment.
@@ -74,8 +93,8 @@ pub(crate) struct Shards {
 
 /// Each different value that a search has met, with its number.
 pub(crate) struct DataStore {
-    pub(super) shards: Interner<Shards>,
-    pub(super) data: Interner<Data>,
+    pub(super) shards: Interner<Shards, Mix>,
+    pub(super) data: Interner<Data, Mix>,
 }
 
 impl DataStore {
@@ -101,7 +120,9 @@ impl Entry {
     /// Returns the numbered write of this entry as a set, which is empty for any other entry.
     pub(crate) fn writes(&self) -> Writes {
         match self {
-            Self::Change(Change::Numbered(number)) => 1 << number,
+            Self::Change(Change::Numbered(number)) | Self::Mark(Some(Change::Numbered(number))) => {
+                1 << number
+            }
             _ => 0,
         }
     }
@@ -142,6 +163,16 @@ impl World {
                 all.data[node] = self.store.data.id(data);
             });
         }
+    }
+
+    /// Gives a write the next number.
+    pub(crate) fn numbered(&self, s: &mut Rest, write: Write) -> Change {
+        self.change_shards(s, |all| {
+            all.is_beyond |= all.writes.len() == Writes::BITS as usize;
+            all.writes.truncate(Writes::BITS as usize - 1);
+            all.writes.push(write);
+            Change::Numbered(all.writes.len() as u8 - 1)
+        })
     }
 
     pub(crate) fn write_of(&self, s: &Rest, change: Change) -> Write {

@@ -5,6 +5,7 @@ pub(super) mod contents;
 pub(super) mod data;
 pub(in crate::check) mod edit;
 pub(super) mod few;
+pub(super) mod gates;
 pub(in crate::check) mod memo;
 pub(in crate::check) mod messages;
 pub(super) mod nodes_conf;

@@ -7,6 +7,7 @@ use crate::check::world::{World, WorldState};
 use crate::config::Config;
 use crate::migration::Handover;
 use crate::state::{NodeState, Saved, SavedNode};
+use crate::text::nodes_conf;
 use crate::types::id::NodeId;
 use crate::types::shard_id::ShardId;
 
@@ -20,6 +21,11 @@ pub(crate) struct NodesConf {
     /// The records of hand-overs, and a number like `shard_draws` for the names of their jobs.
     handovers: (Vec<Handover>, u8),
     replaced_by: Option<NodeId>,
+    /// The line of the views, as a real file has it.
+    views: Option<String>,
+    /// Whether the shard of the node has a view, and whether its start has a copy to judge.
+    pub(crate) has_view: bool,
+    pub(crate) has_copy: bool,
 }
 
 impl NodesConf {
@@ -31,6 +37,9 @@ impl NodesConf {
             shard_draws: state.shard_draws,
             handovers,
             replaced_by: state.replaced_by,
+            views: state.saved_views().and_then(|line| nodes_conf::views(line.as_bytes())),
+            has_view: state.shard_view().is_some(),
+            has_copy: state.shard_view().is_some() || state.has_named_copy(),
         }
     }
 
@@ -44,6 +53,9 @@ impl NodesConf {
         let mut state = NodeState::from_saved(&self.saved, config);
         (state.jobs.handovers, state.jobs.named) = self.handovers.clone();
         state.replaced_by = self.replaced_by;
+        if let Some(text) = &self.views {
+            state.load_views(text).expect("a node reads the views that it has saved");
+        }
         if config.rules.shard_ids {
             (state.shards, state.shard_draws) = (self.shards.clone(), self.shard_draws);
             state.give_replicas_their_masters_shard();

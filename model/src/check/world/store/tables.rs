@@ -10,9 +10,11 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::data::{Data, Entry, Shards};
+use super::gates::{Gates, Keeper};
 use super::messages::{Item, What};
 use super::nodes_conf::NodesConf;
 use super::traffic::Traffic;
+use crate::check::spec::Proof;
 use crate::check::world::World;
 use crate::check::world::shell::jobs::ForJobs;
 use crate::check::world::shell::{HeaderContent, Shell};
@@ -34,12 +36,15 @@ pub(crate) enum Kind {
     Data,
     Shards,
     Traffic,
+    Keeper,
+    Proof,
+    Gates,
 }
 
 impl Kind {
     /// All tables. A content refers only to tables that come before its own, and only such tables
     /// can grow when it is added: a new node adds its header.
-    pub(crate) const ALL: [Self; 9] = [
+    pub(crate) const ALL: [Self; 12] = [
         Self::Header,
         Self::Message,
         Self::Saved,
@@ -49,6 +54,9 @@ impl Kind {
         Self::Data,
         Self::Shards,
         Self::Traffic,
+        Self::Keeper,
+        Self::Proof,
+        Self::Gates,
     ];
 }
 
@@ -65,6 +73,9 @@ pub(crate) enum Content {
     Data(Box<Data>, Option<Mutation>),
     Shards(Box<Shards>),
     Traffic(Box<Traffic>),
+    Keeper(Box<Keeper>),
+    Proof(Box<Proof>),
+    Gates(Box<Gates>),
 }
 
 /// Returns the new number for a number of a table.
@@ -83,6 +94,9 @@ impl Content {
             Self::Data(..) => Kind::Data,
             Self::Shards(_) => Kind::Shards,
             Self::Traffic(_) => Kind::Traffic,
+            Self::Keeper(_) => Kind::Keeper,
+            Self::Proof(_) => Kind::Proof,
+            Self::Gates(_) => Kind::Gates,
         }
     }
 }
@@ -100,6 +114,9 @@ impl World {
             Kind::Data => self.store.data.len(),
             Kind::Shards => self.store.shards.len(),
             Kind::Traffic => self.traffics.len(),
+            Kind::Keeper => self.gate_store.keepers.len(),
+            Kind::Proof => self.gate_store.proofs.len(),
+            Kind::Gates => self.gate_store.gates.len(),
         }
     }
 
@@ -122,6 +139,9 @@ impl World {
             }
             Kind::Shards => Content::Shards(self.store.shards.get(number).clone().into()),
             Kind::Traffic => Content::Traffic(self.traffics.get(number).clone().into()),
+            Kind::Keeper => Content::Keeper(self.gate_store.keepers.get(number).clone().into()),
+            Kind::Proof => Content::Proof(self.gate_store.proofs.get(number).clone().into()),
+            Kind::Gates => Content::Gates(self.gate_store.gates.get(number).clone().into()),
         }
     }
 
@@ -142,6 +162,9 @@ impl World {
             }
             Content::Shards(shards) => self.store.shards.id(*shards),
             Content::Traffic(traffic) => self.traffics.id(*traffic),
+            Content::Keeper(keeper) => self.gate_store.keepers.id(*keeper),
+            Content::Proof(proof) => self.gate_store.proofs.id(*proof),
+            Content::Gates(gates) => self.gate_store.gates.id(*gates),
         }
     }
 
@@ -153,7 +176,13 @@ impl World {
             | Content::Saved(_)
             | Content::OwnSlots(_)
             | Content::JobInput(_)
-            | Content::Node(..) => {}
+            | Content::Node(..)
+            | Content::Keeper(_)
+            | Content::Proof(_) => {}
+            Content::Gates(gates) => {
+                gates.keepers.iter_mut().for_each(|number| *number = new(Kind::Keeper, *number));
+                gates.proof = gates.proof.map(|number| new(Kind::Proof, number));
+            }
             Content::Data(data, _) => {
                 for entry in &mut data.backlog {
                     if let Entry::Report(number) = entry {
@@ -193,6 +222,9 @@ impl World {
         }
         if self.shape.has_traffic() {
             rest.traffic = new(Kind::Traffic, rest.traffic);
+        }
+        if self.shape.views {
+            rest.gates = new(Kind::Gates, rest.gates);
         }
     }
 }

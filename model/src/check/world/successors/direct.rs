@@ -14,7 +14,9 @@ use crate::check::world::{Doing, LEFT_OUT, World};
 impl World {
     /// Finds all steps of a state, and remembers nothing.
     pub(crate) fn hops_directly(&self, from: &WorldState, visit: &mut dyn FnMut(Hop<&WorldState>)) {
-        if self.shape.schedules {
+        if self.shape.views {
+            self.hops_with_views(from, visit)
+        } else if self.shape.schedules {
             self.scheduled_hops(from, visit)
         } else {
             self.all_hops(from, &Cell::new(None), visit)
@@ -39,7 +41,9 @@ impl World {
         first: &Cell<Option<Rank>>,
         visit: &mut dyn FnMut(Hop<&WorldState>),
     ) {
-        self.hops_into(Direct { from, symmetry, first, is_wanted: None, visit });
+        self.hops_into(Direct { from, symmetry, first, is_wanted: None, visit }, &|it| {
+            self.all_moves(from, it)
+        });
     }
 
     /// Like [`Self::hops_directly`], but it may leave out the steps that are not wanted. One question
@@ -51,17 +55,18 @@ impl World {
         visit: &mut dyn FnMut(Hop<&WorldState>),
     ) {
         // A schedule has to see all steps to choose its own.
-        if self.shape.schedules {
-            return self.scheduled_hops(from, visit);
+        if self.shape.ranks_steps() {
+            return self.hops_directly(from, visit);
         }
         let symmetry = self.symmetry.as_ref();
-        self.hops_into(Direct { from, symmetry, first: &Cell::new(None), is_wanted: Some(is_wanted), visit });
+        let direct = Direct { from, symmetry, first: &Cell::new(None), is_wanted: Some(is_wanted), visit };
+        self.hops_into(direct, &|events| self.all_moves(from, events));
     }
 
-    /// Finds the steps, and cuts those off that are [left out](World::without).
-    fn hops_into<'a>(&'a self, direct: Direct<'a>) {
+    /// Takes the steps that `find` adds, and cuts those off that are [left out](World::without).
+    pub(super) fn hops_into<'a>(&'a self, direct: Direct<'a>, find: &dyn Fn(&mut Events<'_>)) {
         if self.left_out.is_empty() {
-            return self.find_hops(direct);
+            return find(&mut Events::new(self, direct.from, Sink::State(direct)));
         }
         let Direct { from, symmetry, first, is_wanted, visit } = direct;
         let visit = &mut |mut hop: Hop<&WorldState>| {
@@ -70,30 +75,33 @@ impl World {
             }
             visit(hop);
         };
-        self.find_hops(Direct { from, symmetry, first, is_wanted, visit });
+        find(&mut Events::new(self, from, Sink::State(Direct { from, symmetry, first, is_wanted, visit })));
     }
 
-    fn find_hops<'a>(&'a self, direct: Direct<'a>) {
-        let from = direct.from;
-        let mut events = Events::new(self, from, Sink::State(direct));
+    fn all_moves(&self, from: &WorldState, events: &mut Events<'_>) {
+        self.bus_moves(from, events);
+        self.own_moves(from, events);
+    }
+
+    /// Finds the steps in which a heartbeat or a message of the bus arrives, or is lost.
+    pub(super) fn bus_moves(&self, from: &WorldState, events: &mut Events<'_>) {
         let queues = self.scenario.options.queues.is_some();
         let (mut links, first) = (self.links_in_use(from).peekable(), FirstNews::default());
         for item in from.messages.firsts() {
             while let Some(link) = links.next_if(|&link| link <= item.link) {
                 if link < item.link || queues {
-                    self.heartbeats(from, link, &first, &mut events);
+                    self.heartbeats(from, link, &first, events);
                 }
             }
-            self.arrives(from, *item, &mut events);
+            self.arrives(from, *item, events);
         }
-        links.for_each(|link| self.heartbeats(from, link, &first, &mut events));
+        links.for_each(|link| self.heartbeats(from, link, &first, events));
         for item in from.messages.firsts().filter(|_| self.shape.faults) {
             let count = from.messages.on_link(item.link).count() as u8;
-            self.losses(from, item.link, count, &mut events);
+            self.losses(from, item.link, count, events);
         }
         for (to, subject) in from.messages.fail_bits() {
-            self.fail_arrives(from, to, subject, &mut events);
+            self.fail_arrives(from, to, subject, events);
         }
-        self.own_moves(from, &mut events);
     }
 }

@@ -7,6 +7,7 @@
 //! exchangeable, they are put in order after the step.
 
 mod direct;
+mod instant;
 mod scheduled;
 pub(super) mod sections;
 
@@ -138,7 +139,7 @@ impl World {
         from: Pair,
         visit: &mut impl FnMut(Hop<Pair>),
     ) {
-        if self.shape.schedules || memory.is_no_help() {
+        if self.shape.ranks_steps() || memory.is_no_help() {
             let (state, [_, messages]) = (self.state_of(parts, from), from.halves());
             let mut bytes = Vec::with_capacity(64);
             return self.hops_directly(&state, &mut |hop| {

@@ -17,6 +17,7 @@ pub(crate) enum Section {
     OverdueRecords,
     LateTidying,
     Jobs,
+    Views,
     Operators,
     Transfers,
     Clients,
@@ -26,7 +27,7 @@ pub(crate) enum Section {
 
 impl Section {
     /// All sections, in the order of the steps.
-    const ALL: [Self; 14] = [
+    const ALL: [Self; 15] = [
         Self::Premises,
         Self::Pings,
         Self::Addresses,
@@ -36,6 +37,7 @@ impl Section {
         Self::OverdueRecords,
         Self::LateTidying,
         Self::Jobs,
+        Self::Views,
         Self::Operators,
         Self::Transfers,
         Self::Clients,
@@ -67,9 +69,9 @@ impl World {
     pub(crate) fn sections(&self) -> impl Iterator<Item = Section> {
         Section::ALL.into_iter().filter(|section| match section {
             Section::Pings => self.shape.pings,
-            Section::Calls | Section::OverdueRecords | Section::LateTidying | Section::Jobs => {
-                self.shape.jobs
-            }
+            Section::Calls => self.shape.jobs || self.shape.views,
+            Section::OverdueRecords | Section::LateTidying | Section::Jobs => self.shape.jobs,
+            Section::Views => self.shape.views,
             Section::FaultsOfNodes | Section::OtherFaults => self.shape.faults,
             _ => true,
         })
@@ -87,6 +89,7 @@ impl World {
             Section::OverdueRecords => self.overdue_records(s, steps),
             Section::LateTidying => self.late_tidying(s, steps),
             Section::Jobs => self.job_moves(s, steps),
+            Section::Views => self.view_moves(s, steps),
             Section::Operators => self.in_turn(s, steps, Self::operator_moves),
             Section::Transfers => (0..s.transfers.len()).for_each(|n| self.transfer_moves(s, n, steps)),
             Section::Clients => self.in_turn(s, steps, Self::client_moves),

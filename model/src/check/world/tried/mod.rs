@@ -14,13 +14,16 @@ use crate::protocol::manual_failover::ManualFailover;
 
 /// Properties that hold for no good reason if an event never happens, each with a sentence that
 /// says so.
-pub(super) const PREMISES: [(&str, &str); 12] = [
+pub(super) const PREMISES: [(&str, &str); 15] = [
     ("L4", "no master with a replica fails permanently in any run while a majority of the masters runs"),
     ("L5", "no slot with one owner is open in any run"),
     ("L8", "no replica is behind its master or without a connection in any run"),
     ("L9", "no master with slots loses its majority in any run by a permanent failure or partition"),
     ("L10", "no node fails permanently or is cut off permanently in any run"),
     ("L11", "no run has a moment at which all owners run and a write is not served"),
+    ("L13", "each shard is ready in each state"),
+    ("S21", "no reply leaves in any run"),
+    ("S44", "no write is answered in any run"),
     ("S17", "no replica connects or gets an entry of a stream in any run"),
     ("S18", "no write is confirmed in any run"),
     ("S19", "no write is confirmed in any run"),

@@ -19,7 +19,7 @@ use crate::state::NodeState;
 use crate::types::id::NodeId;
 
 /// Properties that need records or reports which other worlds do not keep.
-const ONLY_IF_LISTED: [&str; 6] = ["S2", "S3", "S5", "S6m", "S18", "S19"];
+const ONLY_IF_LISTED: [&str; 7] = ["S2", "S3", "S5", "S6m", "S18", "S19", "S46"];
 
 impl World {
     /// Returns the properties and the questions of the scenario, in the form that the explorer

@@ -2,7 +2,8 @@
 //! judged by what its nodes would answer.
 //!
 //! A write is executed and acknowledged in one step, so the writes of a key have one order. The
-//! key is then linearizable if each read returns the last of them.
+//! key is then linearizable if each read returns the last of them. A world with `cluster-linearizable`
+//! holds its replies, so there reads are steps (`events/gate.rs`).
 
 use std::ops::Range;
 
@@ -61,6 +62,7 @@ impl World {
     /// Judges the reads that are sent to these nodes.
     fn wrong_read(&self, name: &str, s: &Rest, nodes: Range<usize>, lasting: &[usize]) -> Violation {
         match name {
+            S21 if self.shape.views => self.wrong_reply(s),
             S21 => self.s21_linearizable(s, nodes),
             _ => self.s22_replica_finds_key(s, nodes, lasting),
         }
@@ -115,6 +117,7 @@ impl World {
             .flat_map(|&key| self.requests_for(key))
             .filter(|request| nodes.contains(&request.node))
             .filter(|request| self.contents.outline(s.nodes[request.node].state).replica_of.is_some())
+            .filter(|request| !self.shape.views || self.shows_data(s, request.node))
             .filter_map(|request| self.answer_to_get(s, request, true))
             .find(|read| read.value == Label::None)?;
         let key = self.key(read.request.key as u8);
@@ -146,14 +149,6 @@ impl World {
             }
             _ => None,
         }
-    }
-
-    fn executes_reads(&self, s: &Rest, node: usize) -> bool {
-        let is_loading =
-            self.shape.streams && self.data(s, node).dump.as_ref().is_some_and(|it| it.is_loading);
-        let is_paused = self.holds_writes(s, node)
-            && (self.scenario.pauses_reads(node) || self.core(s, node).holds_reads(self.config(s, node)));
-        s.runs(node) && !is_loading && !is_paused
     }
 
     fn path_of(&self, Read { request, server, .. }: Read) -> String {

@@ -11,11 +11,15 @@ use crate::types::slot::Slot;
 /// A property of the data: its name, whether it is judged only at rest, and its function.
 pub(crate) type OfData = (&'static str, bool, fn(&World, &Rest) -> Violation);
 
-const OF_DATA: [OfData; 4] = [
+const OF_DATA: [OfData; 8] = [
     ("S17", false, World::s17_no_divergence),
     ("S18", true, World::s18_confirmed_write_served),
     ("S19", true, World::s19_confirmed_write_kept),
+    ("S44", false, World::s44_members_keep_answered),
+    ("S45", false, World::s45_views_decide),
+    ("S46", false, World::s46_refines_views),
     ("L8", true, World::l8_replicas_catch_up),
+    ("L13", true, World::l13_shards_recover),
 ];
 
 /// Returns the property of the data with this name.

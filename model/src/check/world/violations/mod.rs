@@ -2,6 +2,7 @@
 
 mod data;
 mod jobs;
+mod views;
 
 use std::collections::BTreeSet;
 

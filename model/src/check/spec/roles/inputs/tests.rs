@@ -23,7 +23,7 @@ fn the_searches_have_each_kind_of_input() {
     let clusters = RoleSearch::all().into_iter().map(|search| Cluster::new(search, None));
     let all = clusters.flat_map(|cluster| letters(&cluster, &courses(&cluster, 1)).0);
     let inputs = &format!("{:?}", all.map(|letter| letter.given).collect::<Vec<_>>());
-    // These nodes have no views. The worlds of `check::views` give them. Each wait ends by itself here.
+    // These nodes have no views. The worlds with `cluster-linearizable` give them. Each wait ends by itself here.
     assert_eq!(missing::<JobInput>(inputs, "Job("), "View ProceedAll");
     assert_eq!(missing::<Call>(inputs, "call: "), "");
     assert_eq!(missing::<Message>(inputs, "message: "), "");

@@ -3,17 +3,15 @@
 
 use super::{Channel, Participant, SentAt, Transmission};
 use crate::check::explore::PathStep;
-use crate::check::world::describe::handover::tell_call;
 use crate::check::world::events::jobs::JobStep;
 use crate::check::world::events::replication::FeedStep;
 use crate::check::world::links::{is_reply, source, target};
-use crate::check::world::shell::jobs::ForJobs;
 use crate::check::world::shell::position_of;
 use crate::check::world::state::{Stage, TransferCell};
 use crate::check::world::store::messages::{Item, What};
 use crate::check::world::store::traffic::Given;
 use crate::check::world::{Move, World, WorldState};
-use crate::migration::{JobInput, JobName};
+use crate::migration::JobName;
 
 /// A place in which messages wait. They leave it in the order in which they came.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -41,6 +39,10 @@ pub(super) enum Queue {
         connection: usize,
     },
     Call(Given),
+    Ack {
+        from: u8,
+        to: u8,
+    },
     Stream {
         replica: usize,
     },
@@ -186,6 +188,9 @@ impl World {
                 add(Queue::Call(call), message);
             }
         }
+        for (from, to, ack) in self.acks_under_way(s) {
+            add(Queue::Ack { from, to }, data(from.into(), to.into(), &ack));
+        }
         for (replica, feed) in traffic.feeds.iter().enumerate() {
             let Some(feed) = feed else { continue };
             if self.shape.streams
@@ -220,13 +225,10 @@ impl World {
         }
     }
 
-    /// Returns the message of an input, if the input is a call of a hand-over.
+    /// Returns the message of an input, if the input is a call.
     pub(super) fn transmission_of_call(&self, given: Given) -> Option<Transmission> {
-        let ForJobs::Input(JobInput::Called { from, call }) = self.contents.job_inputs.get(given.input())
-        else {
-            return None;
-        };
-        let from = position_of(from)?.into();
-        Some(Transmission::between_nodes(from, given.node.into(), Channel::Bus, tell_call(call)))
+        let input = self.contents.job_inputs.get(given.input()).input()?;
+        let from = position_of(&input.caller()?)?.into();
+        Some(Transmission::between_nodes(from, given.node.into(), Channel::Bus, self.call_in_words(input)?))
     }
 }

@@ -6,6 +6,8 @@ use crate::check::environment::methods::*;
 use crate::check::explore::{PathStep, StepKind};
 use crate::check::scenario::{FaultKind, Incident, ScriptStep};
 use crate::check::world::describe::print::verb;
+use crate::check::world::describe::views::tell_ack;
+use crate::check::world::events::gate::GateStep;
 use crate::check::world::events::held_replies::TimeLimit;
 use crate::check::world::events::jobs::JobStep;
 use crate::check::world::events::replication::FeedStep;
@@ -15,7 +17,6 @@ use crate::check::world::shell::In;
 use crate::check::world::state::{Op, Stage};
 use crate::check::world::store::messages::What;
 use crate::check::world::{Move, World, WorldState};
-use crate::input::Input;
 use crate::route::RequestKind;
 
 impl World {
@@ -124,6 +125,12 @@ impl World {
                     false,
                 )
             }
+            Move::Gate { node, step: GateStep::Hears(from) } => {
+                let repeated = || {
+                    at_once(from, node, Channel::Data, &tell_ack(self.next_ack(s, from.into(), node.into())?))
+                };
+                in_flight.deliver(Queue::Ack { from, to: node }, false).or_else(repeated)
+            }
             Move::Job(JobStep::ArrivesLate(call)) => in_flight.deliver(Queue::Call(call), false),
             Move::Job(JobStep::Gets(call)) if self.traffic(s).late_call == Some(call) => {
                 self.transmission_of_call(call)
@@ -143,7 +150,7 @@ impl World {
                 let ScriptStep::Command { at, input, text, .. } = self.script_step(s, operator)? else {
                     return None;
                 };
-                let family = if matches!(input, Input::Publish { .. }) { "" } else { "CLUSTER " };
+                let family = ScriptStep::family(input);
                 let refusal = self.acted(s, s, what).and_then(|acted| self.outcome(acted).refused.clone());
                 let refusal = refusal.map(|why| format!("refused: {why}"));
                 Some(command(self.lane_of_operator(operator), *at, format!("{family}{text}"), refusal))
@@ -163,6 +170,12 @@ impl World {
                 let key = self.key(s.operators[usize::from(operator)].journal?.key);
                 let label = format!("RESTORE {key} from the journal, if it is missing");
                 Some(command(self.lane_of_operator(operator), node.into(), label, None))
+            }
+            Move::Gate { node, step: GateStep::Answers(request) } => {
+                let reply = self.held_request(s, node, request)?;
+                let label = format!("reply {request}: {}", self.tell_value(reply.result));
+                let (from, to) = (Participant::Node(node.into()), self.lane_of_client(reply.client));
+                Some(Interaction::from(Transmission::new(from, to, Channel::Reply, label)))
             }
             Move::Client { client, op, key, node } => self.client_request(s, client, (node, key, write), op),
             Move::FollowsRedirect { client, .. } | Move::RedirectedAgain { client } => {
@@ -184,15 +197,15 @@ impl World {
         op: Option<Op>,
     ) -> Option<Interaction> {
         let reply = match op {
-            Some(_) => "acknowledged".into(),
+            Some(_) => (!self.shape.views).then(|| "acknowledged".into()),
             None if s.runs(node.into()) => {
-                self.error(s, node, self.route(s, node.into(), key.into(), kind))?
+                Some(self.error(s, node, self.route(s, node.into(), key.into(), kind))?)
             }
             None => return None,
         };
         let asking = if kind.asking { "ASKING, " } else { "" };
         let label = format!("{asking}{} {}", op.map_or("write", verb), self.key(key));
-        Some(command(self.lane_of_client(client), node.into(), label, Some(reply)))
+        Some(command(self.lane_of_client(client), node.into(), label, reply))
     }
 
     /// Returns where a step happens in which no node handles an input.
@@ -227,6 +240,7 @@ impl World {
             | Move::Process { node, .. }
             | Move::LoseFail { node, .. }
             | Move::Data { node, .. }
+            | Move::Gate { node, .. }
             | Move::Job(JobStep::Feed { replica: node, .. }) => node.into(),
             Move::Job(JobStep::Breaks { connection }) => {
                 self.traffic(s).connections[usize::from(connection)].ends[0].node

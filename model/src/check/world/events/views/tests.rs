@@ -2,17 +2,20 @@
 
 use std::collections::BTreeMap;
 
-use super::ViewWorld;
-use super::cores::Given;
-use super::search::Search;
-use super::state::Content;
+use stateright::Model;
+
+use crate::check::environment::methods::*;
+use crate::check::explore::Explorable;
 use crate::check::random::Random;
-use crate::config::NoKeys;
+use crate::check::scenario::{Scenario, node_id};
+use crate::check::world::World;
+use crate::config::{Config, NoKeys};
 use crate::effect::Effects;
 use crate::message::Body;
 use crate::migration::JobInput;
 use crate::text::nodes_conf;
 use crate::views::{Call, Input, Plan};
+use crate::{NodeId, NodeState};
 
 /// Returns a text with each of its numbers and names replaced by each of some others.
 fn damaged(text: &str) -> Vec<String> {
@@ -23,38 +26,42 @@ fn damaged(text: &str) -> Vec<String> {
     words.flat_map(|(from, to)| others.map(|it| format!("{}{it}{}", &text[..from], &text[to..]))).collect()
 }
 
-#[test]
-#[ignore = "slow"]
-fn no_damaged_call_or_saved_view_makes_a_node_panic() {
+/// Returns one call of each kind that random runs send, with its sender and its receiver.
+fn examples() -> BTreeMap<String, (NodeId, Call, NodeState, Config)> {
     let mut examples = BTreeMap::new();
-    for name in ["walk-shard", "first-view"] {
-        let search = Search::new(&ViewWorld::named(name).unwrap(), None);
+    for name in ["views-rivals", "views-restart", "views-first-view"] {
+        let mut scenario = Scenario::built_in(name).unwrap();
+        scenario.options.instant.clear();
+        let world = World::new(scenario).unwrap();
         for seed in 0..20 {
-            let (mut run, mut random) = (search.first_run(), Random::new(seed, 0));
-            for _ in 0..60 {
-                let due = run.due_steps().into_iter().map(|it| it.1);
-                let mut steps =
-                    Vec::from_iter(due.chain(run.free_steps().into_iter().filter(|_| random.below(8) == 0)));
-                if !steps.is_empty() {
-                    run.take(steps.swap_remove(random.index(steps.len())));
+            let (mut state, mut random) = (world.init_states().remove(0), Random::new(seed, 0));
+            for _ in 0..80 {
+                let statuses = world.contents.statuses(state.nodes[0].state).iter().map(|it| (0, *it));
+                for (from, given) in world.traffic(&state).calls.iter().copied().chain(statuses) {
+                    let Some(call) = world.view_call(given) else { continue };
+                    let (verb, to) =
+                        (call.to_string().split(' ').next().unwrap().to_owned(), given.node.into());
+                    let (core, config) = (world.core(&state, to).clone(), world.config(&state, to).clone());
+                    examples.insert(verb, (node_id(from.into()), call.clone(), core, config));
                 }
-                for letter in &run.s.letters {
-                    if let Content::Bus(given) = &letter.content
-                        && let Given::Input(crate::Input::Job(JobInput::View(Input::Called(from, call)))) =
-                            &**given
-                    {
-                        let verb = call.to_string().split(' ').next().unwrap().to_owned();
-                        let config = search.setting.cores.config.clone();
-                        examples
-                            .insert(verb, (*from, call.clone(), run.s.nodes[letter.to].core.clone(), config));
-                    }
+                let mut next = Vec::new();
+                world.for_each_step(&state, &mut |_, step| next.extend(step.to.cloned()));
+                if !next.is_empty() {
+                    state = next.swap_remove(random.index(next.len()));
                 }
             }
         }
     }
+    examples
+}
+
+#[test]
+#[ignore = "slow"]
+fn no_damaged_call_or_saved_view_makes_a_node_panic() {
+    let examples = examples();
     assert!(examples.len() >= 8, "{:?}", examples.keys());
     for (from, call, core, config) in examples.into_values() {
-        let go_on = |core: &mut crate::NodeState, first: Input| {
+        let go_on = |core: &mut NodeState, first: Input| {
             for input in [first, Input::Stand(Plan::default(), 0), Input::Tend(1)] {
                 core.step(&config, crate::Input::Job(JobInput::View(input)), &NoKeys, &mut Effects::new());
             }
@@ -66,11 +73,11 @@ fn no_damaged_call_or_saved_view_makes_a_node_panic() {
             if let Some(Ok(call)) =
                 Call::from_body(&Body::Module { id, kind, payload: text.into_bytes().into() })
             {
-                go_on(&mut (*core).clone(), Input::Called(from, call));
+                go_on(&mut core.clone(), Input::Called(from, call));
             }
         }
         for text in damaged(&nodes_conf::views(core.saved_views().unwrap().as_bytes()).unwrap()) {
-            let mut loaded = (*core).clone();
+            let mut loaded = core.clone();
             if loaded.load_views(&text).is_ok() {
                 go_on(&mut loaded, Input::Called(from, call.clone()));
             }
