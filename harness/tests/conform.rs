@@ -2,6 +2,7 @@
 //! rules, a server that skips an fsync, and a damaged byte.
 
 mod clocks;
+mod gate;
 mod jobs;
 mod shard;
 

@@ -9,6 +9,7 @@ mod format_16;
 mod format_17;
 mod format_18;
 mod format_3;
+mod gate;
 mod shard;
 mod tracer;
 
@@ -21,6 +22,7 @@ use serde::{Deserialize, Serialize};
 use slotproof_model::migration::JobEffect;
 use slotproof_model::{Config, Effect, Input, NodeId, NodeState, Slot, wire};
 
+pub use gate::GateEvent;
 pub use shard::{Entry, ShardEvent};
 pub(crate) use tracer::Tracer;
 

@@ -72,10 +72,10 @@ fn run() -> io::Result<Cluster> {
 }
 
 /// Changes a record about the shard, or removes it. Returns whether it has done so.
-type Forgery = fn(&mut Option<ShardEvent>) -> bool;
+pub(super) type Forgery = fn(&mut Option<ShardEvent>) -> bool;
 
 /// Copies a trace, with the first record changed that `forge` applies to. Returns whether there is one.
-fn forged(from: &Path, to: &Path, forge: Forgery) -> io::Result<bool> {
+pub(super) fn forged(from: &Path, to: &Path, forge: Forgery) -> io::Result<bool> {
     let (first, mut reader) =
         TraceReader::new(BufReader::new(File::open(from)?)).map_err(io::Error::other)?;
     let path = to.to_string_lossy();

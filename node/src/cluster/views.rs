@@ -101,7 +101,7 @@ impl Cluster {
     /// Gives the gate what the core has decided.
     pub(super) fn pass_duty_on(&mut self, server: &mut Server<'_>) {
         if self.core.knows_views() {
-            server.control.set_duty(self.core.duty(self.unsaved.is_none()));
+            server.control.set_duty(&self.core, self.unsaved.is_none());
             server.warn_readers();
             let views = &mut server.control.views;
             if !std::mem::replace(&mut views.is_urgent, Watch::is_urgent(&self.core)) && views.is_urgent {

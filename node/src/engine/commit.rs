@@ -11,6 +11,7 @@ use slotproof_model::views::Gate;
 
 use super::outbox::GivenUp;
 use super::{Close, Control, Place, Server};
+use crate::trace::GateEvent;
 
 /// The clients whose output waits for the commit point.
 #[derive(Debug, Default)]
@@ -72,6 +73,15 @@ impl Control {
 
     /// Returns whether the output waits, and has not waited for as much before.
     fn hold(&mut self, client: Place, from: usize, needs: Requirement) -> bool {
+        if needs.mark > 0 {
+            let (session, Requirement { mark, is_write, .. }) = (&self.clients[client], needs);
+            self.trace.gate(|| GateEvent::Holds {
+                client: session.id,
+                from: session.outbox.position(from),
+                mark,
+                is_write,
+            });
+        }
         let is_new = !self.commit_point().meets(&needs) && self.clients[client].outbox.hold(from, needs);
         let session = &mut self.clients[client];
         if is_new && !std::mem::replace(&mut session.outbox.is_listed, true) {
@@ -114,7 +124,11 @@ impl Control {
         if session.is_peer() {
             return session.kill();
         }
-        match session.outbox.give_up() {
+        let given_up = session.outbox.give_up();
+        if !session.outbox.has_waits() && self.commit.gate.has_view() {
+            self.trace.gate(|| GateEvent::Replaced { client: session.id });
+        }
+        match given_up {
             GivenUp::Answered => {}
             GivenUp::LostMessages if session.close != Close::Now => {
                 session.close = Close::AfterReply;

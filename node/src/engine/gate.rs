@@ -6,8 +6,8 @@ use std::rc::Rc;
 
 use slotproof_model::pace::CRON_MS;
 use slotproof_model::shard::commit::{Impact, ReadLease, Reading};
-use slotproof_model::views::{Duty, Ticket, Watch};
-use slotproof_model::{NodeId, Route, key_slot};
+use slotproof_model::views::{Confirmation, Confirmer, Ticket, Watch};
+use slotproof_model::{NodeId, NodeState, Route, key_slot};
 use tokio::sync::Notify;
 
 use super::moves::ping_text;
@@ -15,6 +15,7 @@ use super::{Command, Control, Flag, Place, Server};
 use crate::config::key;
 use crate::data::Overdue;
 use crate::resp::{Args, OwnedArgs};
+use crate::trace::GateEvent;
 
 /// The error of a replica that shows no data. Cluster clients look for the master after it.
 pub(super) const HIDDEN: &str =
@@ -54,23 +55,60 @@ impl Control {
     pub(super) fn next_mark(&mut self, is_write: bool) -> u64 {
         if !self.commit.gate.is_due() {
             self.aof.wake();
+            self.trace.gate(|| GateEvent::Asks { is_write });
         }
         self.commit.gate.next_mark(is_write)
     }
 
     /// Gives the gate the result of a step of the core, before any effect of that step.
-    pub(crate) fn set_duty(&mut self, duty: Duty) {
+    pub(crate) fn set_duty(&mut self, core: &NodeState, is_saved: bool) {
+        let duty = core.duty(is_saved);
         if self.commit.gate.has_duty(&duty) {
             return;
         }
         let mut gate = self.commit.gate.clone();
-        if gate.set_duty(duty) {
+        let is_deposed = gate.set_duty(duty);
+        if is_deposed {
             self.give_up_at_gate(u64::MAX, true, "I am not the master any more");
             self.views.tickets.clear();
         }
         self.commit.gate = gate;
+        self.trace.gate(|| GateEvent::Duty { is_saved, is_deposed });
         self.aof.wake();
         self.wake_master_link();
+    }
+
+    /// Notes the acknowledgement of a node that reads the stream.
+    pub(crate) fn hear_confirmation(&mut self, node: NodeId, confirmation: Confirmation) {
+        self.trace.gate(|| GateEvent::Hears(node, confirmation));
+        self.commit.gate.hear(node, confirmation);
+    }
+
+    /// Notes that a node has stopped reading the stream.
+    pub(super) fn forget_reader(&mut self, node: NodeId) {
+        if self.commit.gate.has_view() {
+            self.trace.gate(|| GateEvent::Forgets(node));
+            self.commit.gate.forget(node);
+        }
+    }
+
+    /// Lets a replica confirm the stream up to an offset. Returns whether the confirmation has changed.
+    pub(crate) fn advance_confirmer(&self, confirmer: &mut Confirmer, offset: i64) -> bool {
+        let (log, group) = (self.aof.facts(), self.aof.last_group());
+        let before = self.trace.is_on().then(|| confirmer.clone());
+        if before == Some(Confirmer::default()) {
+            self.trace.gate(|| GateEvent::Connects);
+        }
+        let is_news = confirmer.advance(&self.commit.gate, &log, group, offset);
+        if before.is_some_and(|it| it != *confirmer) {
+            self.trace.gate(|| GateEvent::Confirms {
+                log,
+                group,
+                offset,
+                confirmation: confirmer.confirmation(),
+            });
+        }
+        is_news
     }
 
     /// Gives up the output that waits for a mark up to `last`. A client that waits only for messages would
@@ -232,6 +270,7 @@ impl Server<'_> {
                 self.ask_for_offsets();
             }
             self.control.commit.gate.write_mark(before, group);
+            self.control.trace.gate(|| GateEvent::Marks { before, group });
         }
     }
 
@@ -252,7 +291,11 @@ impl Server<'_> {
         self.write_due_mark();
         let control = &mut *self.control;
         let (log, least) = (control.aof.facts(), control.least_replicas());
+        let before = control.trace.is_on().then(|| control.commit.gate.clone());
         control.commit.gate.advance(&log, least);
+        if before.is_some_and(|it| it != control.commit.gate) {
+            control.trace.gate(|| GateEvent::Advances { log, least, passed: control.commit.gate.passed() });
+        }
         if control.views.is_urgent || !control.views.tickets.is_empty() || log.may_lack_writes {
             control.views.wake.notify_one();
         }

@@ -264,7 +264,12 @@ impl Server<'_> {
             let session = &mut self.control.clients[client];
             match verdict {
                 Verdict::Send => session.outbox.end_replica_wait(wait),
-                Verdict::Refuse => session.outbox.fail_replica_wait(wait),
+                Verdict::Refuse => {
+                    session.outbox.fail_replica_wait(wait);
+                    if self.control.commit.gate.has_view() {
+                        self.control.trace.gate(|| crate::trace::GateEvent::Replaced { client: session.id });
+                    }
+                }
                 _ => session.kill(),
             }
         }

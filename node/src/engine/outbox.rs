@@ -15,6 +15,7 @@ use tokio::sync::Notify;
 use super::held_parts::{HeldParts, Replacement};
 use super::{Place, Server};
 use crate::resp::{Protocol, Reply};
+use crate::trace::GateEvent;
 
 /// While all clients together take at most this many bytes, an empty buffer stays until the next cron.
 const SPARE_LIMIT: usize = 4 << 20;
@@ -184,10 +185,16 @@ impl Outbox {
         &mut self.stream
     }
 
+    /// Returns the position behind this number of unsent bytes.
+    #[inline]
+    pub(super) fn position(&self, unsent: usize) -> u64 {
+        self.left + unsent as u64
+    }
+
     /// Holds back all output after the first `from` unsent bytes, until the commit point meets a
     /// requirement. Returns false if that output waits for as much already.
     pub(crate) fn hold(&mut self, from: usize, needs: Requirement) -> bool {
-        let from = self.left + from as u64;
+        let from = self.position(from);
         // Only the first part is looked at, so no part may begin behind a later one.
         self.holds.iter_mut().rev().take_while(|it| it.from > from).for_each(|it| it.from = from);
         let is_new = self.holds.back().is_none_or(|last| !last.needs.covers(&needs));
@@ -476,6 +483,8 @@ impl Server<'_> {
         if sent > 0 {
             if session.replica.is_some() {
                 control.stats.dump_bytes += sent as u64;
+            } else if control.commit.gate.has_view() {
+                control.trace.gate(|| GateEvent::Sent { client: session.id, until: session.outbox.left });
             }
             // A client that reads a long reply is not idle.
             session.active_ms = now;

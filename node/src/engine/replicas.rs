@@ -75,7 +75,7 @@ impl Server<'_> {
         let session = &mut self.control.clients[client];
         let Some(replica) = session.replica.take() else { return };
         let name = session.replica_name();
-        session.node.into_iter().for_each(|node| self.control.commit.gate.forget(node));
+        session.node.into_iter().for_each(|node| self.control.forget_reader(node));
         let replication = &mut self.control.replication;
         replication.replicas.retain(|&other| other != client);
         if replication.replicas.is_empty() {

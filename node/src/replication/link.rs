@@ -21,7 +21,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use super::Repeater;
 use super::full_sync::receive_dump;
 use crate::config::key;
-use crate::engine::{BLOCKS_CAPABILITY, Close, Control, Server, Shared, with_server};
+use crate::engine::{BLOCKS_CAPABILITY, Close, Server, Shared, with_server};
 use crate::net::{Client, Dialer, Login, is_timeout, line, probe};
 use crate::observe::{Log, unix_micros};
 use crate::resp::parse_i64;
@@ -473,8 +473,8 @@ fn confirm(server: &mut Server<'_>, confirmer: &mut Confirmer, offset: i64) -> (
         return (false, false);
     }
     server.write_without_delay();
-    let Control { commit, aof, views, .. } = &mut *server.control;
-    let is_news = confirmer.advance(&commit.gate, &aof.facts(), aof.last_group(), offset);
+    let is_news = server.control.advance_confirmer(confirmer, offset);
+    let views = &mut server.control.views;
     let confirmed = confirmer.confirmation().map(|it| it.offset);
     views.is_unconfirmed = confirmed < Some(offset);
     if views.is_urgent {

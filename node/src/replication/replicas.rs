@@ -141,7 +141,7 @@ impl Server<'_> {
             session.outbox.wake.notify_one();
         }
         if let Some((node, confirmation)) = confirmation {
-            self.control.commit.gate.hear(node, confirmation);
+            self.control.hear_confirmation(node, confirmation);
             if let Some(asked_ms) = lease_ms {
                 self.control.note_lease_request(node, asked_ms);
             }

@@ -9,7 +9,7 @@ use slotproof_model::shard::{
 };
 use slotproof_model::{Address, NodeId, Validity};
 
-use super::Record;
+use super::{GateEvent, Record};
 
 /// The number that stands where other records have the number of their [`super::Event`].
 pub(super) const TAG: u32 = 100;
@@ -54,4 +54,6 @@ pub enum ShardEvent {
     Operator(Vec<Vec<u8>>),
     /// [`slotproof_model::shard::confirmation::decide`]. A verdict to hold the reply has no record.
     Reply { wait: Wait, verdict: Verdict },
+    /// A record about the gate of a linearizable shard.
+    Gate(GateEvent),
 }

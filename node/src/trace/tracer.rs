@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use slotproof_model::shard::{Event, Stream};
 
-use super::{ShardEvent, TraceWriter};
+use super::{GateEvent, ShardEvent, TraceWriter};
 use crate::observe::Log;
 
 /// A handle on the trace. The default has no trace, and then each call costs one comparison.
@@ -61,6 +61,12 @@ impl Tracer {
             }
             event => self.write(|writer| writer.shard(&event)),
         }
+    }
+
+    /// Writes a record about the gate. `event` is called only if there is a trace.
+    #[inline]
+    pub(crate) fn gate(&self, event: impl FnOnce() -> GateEvent) {
+        self.shard(|| ShardEvent::Gate(event()));
     }
 
     /// Writes what is buffered, and closes the file.

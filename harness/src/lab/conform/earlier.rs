@@ -8,6 +8,8 @@ pub(super) const BEFORE_GREETINGS: u32 = 16;
 
 /// The last format in which the effects for jobs are no part of the record of their step.
 pub(super) const JOBS_APART: u32 = 21;
+/// The last format without records about the gate.
+pub(super) const WITHOUT_GATE: u32 = 21;
 
 /// The format whose nodes have the hand-over without its repairs.
 const FIRST_HANDOVER: u32 = 18;

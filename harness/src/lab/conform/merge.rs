@@ -17,7 +17,7 @@ use slotproof_node::trace::{Entry, Event, Record, TraceError, TraceReader};
 
 use super::deletion::Deletion;
 use super::jobs::Jobs;
-use super::{Coverage, Difference, Replay, Replayed, earlier, open};
+use super::{Coverage, Difference, Replay, Replayed, earlier, gate, open};
 
 /// The result of replaying a run.
 #[derive(Debug)]
@@ -194,6 +194,7 @@ pub fn conform(paths: &[PathBuf]) -> Result<Report, Box<Difference>> {
         let takeovers = || lanes.iter().flat_map(|lane| &lane.taken_over);
         let wrong = lane.unexplained.iter().filter(|it| !it.follows_from(&jobs, takeovers()));
         report.violations.extend(wrong.map(|it| format!("{}, {it}", lane.replay.name())));
+        report.violations.extend(unmade_confirmation(&lanes, lane));
         report.steps += lane.replay.steps();
         report.coverage.add(&lane.replay.coverage);
         if !lane.replay.ended() {
@@ -205,6 +206,20 @@ pub fn conform(paths: &[PathBuf]) -> Result<Report, Box<Difference>> {
     }
     report.took = begun.elapsed();
     Ok(report)
+}
+
+/// Describes a confirmation that a master has heard, and that the complete traces of its sender lack.
+fn unmade_confirmation(lanes: &[TraceCursor], master: &TraceCursor) -> Option<String> {
+    let is_unmade = |heard: &&(NodeId, _)| {
+        let mut lives = lanes.iter().filter(|it| it.replay.state().me() == heard.0);
+        sender_goes_on(lanes, &heard.0)
+            && lives.all(|it| it.replay.gate().is_some_and(|it| !it.made.contains(*heard)))
+    };
+    let (node, confirmation) = master.replay.gate()?.heard.iter().find(is_unmade)?;
+    let (name, node, offset) = (master.replay.name(), node.short(), confirmation.offset);
+    Some(format!(
+        "{name}: the gate has counted a confirmation of offset {offset}, which node {node} never made"
+    ))
 }
 
 /// Returns the trace whose next record is the earliest. Traces that wait for a frame are left out. If
@@ -474,6 +489,12 @@ impl fmt::Display for Report {
             "{} received messages match their sender's trace; for {} the sender's trace is missing or ends early.",
             self.frames, self.untraced
         )?;
+        if let Some(count) = self.coverage.0.get(gate::LEFT) {
+            writeln!(
+                f,
+                "Linearizable masters sent held replies {count} times, and each time their members had confirmed them."
+            )?;
+        }
         if !self.cut_off.is_empty() {
             writeln!(
                 f,

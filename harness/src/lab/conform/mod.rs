@@ -4,12 +4,13 @@
 //! part of the server around the protocol) must have done exactly what the effects say. [`conform`]
 //! merges the traces of a cluster. Each received frame must be one that its peer sent, and the
 //! properties are checked during the run. The decisions of the shard are replayed too: histories and
-//! offsets, synchronization, admission after a start, and held replies.
+//! offsets, synchronization, admission after a start, held replies, and the gate of a linearizable shard.
 
 mod coverage;
 mod deletion;
 mod earlier;
 mod format_3;
+mod gate;
 mod jobs;
 mod merge;
 mod replay;

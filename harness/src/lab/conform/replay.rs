@@ -11,6 +11,7 @@ use slotproof_model::{
 use slotproof_node::trace::{Answer, Beginning, Event, Record, ShardEvent, frame_hash};
 
 use super::coverage::Coverage;
+use super::gate::GateReplay;
 use super::shard::{self, Mismatch, Shard};
 use super::{Difference, earlier, format_3};
 
@@ -134,6 +135,11 @@ impl Replay {
         self.steps
     }
 
+    /// Returns the gate, if the format of the trace has its records.
+    pub(super) fn gate(&self) -> Option<&GateReplay> {
+        self.shard.as_ref().filter(|_| self.version > earlier::WITHOUT_GATE).map(|shard| &shard.gate)
+    }
+
     /// Whether the trace contains the regular end of the node.
     pub(crate) fn ended(&self) -> bool {
         self.ended
@@ -164,7 +170,7 @@ impl Replay {
         self.record += 1;
         let rule = match (&mut self.shard, event) {
             _ if self.ended => Err(shard::problem("a record behind the end")),
-            (Some(shard), event) => shard.take(event, &self.config, &self.state),
+            (Some(shard), event) => shard.take(event, &self.config, &self.state, !self.behind),
             (None, ShardEvent::Begins(seed)) => {
                 self.shard = Some(Shard::new(seed, &self.state));
                 Ok(None)

@@ -12,6 +12,8 @@ use slotproof_model::shard::{
 use slotproof_model::{Admission, Config, Input, NodeState};
 use slotproof_node::trace::ShardEvent;
 
+use super::gate::{self, GateReplay, Known};
+
 /// The rules of the shard that can be recognised in a trace.
 pub const SHARD_RULES: &[&str] = &[
     "lineage: a file named its place",
@@ -39,6 +41,10 @@ pub const SHARD_RULES: &[&str] = &[
     "held reply: sent without a replica",
     "held reply: confirmed by a replica",
     "held reply: not sent",
+    gate::LEFT,
+    gate::GIVEN_UP,
+    gate::DEPOSED,
+    gate::CONFIRMED,
 ];
 
 /// No stream gets this long. The limit keeps the sums of the model from overflowing.
@@ -48,7 +54,7 @@ const MAX_OFFSET: u64 = 1 << 63;
 pub(super) type Mismatch = (String, Option<String>, Option<String>);
 
 /// The rule that a record has exercised, if it counts for one.
-type Replayed = Result<Option<&'static str>, Mismatch>;
+pub(super) type Replayed = Result<Option<&'static str>, Mismatch>;
 
 /// The state of the shard's protocol in one node.
 pub(super) struct Shard {
@@ -62,6 +68,7 @@ pub(super) struct Shard {
     is_replica: bool,
     /// The input that the next step of the bus must have.
     standing: Option<Input>,
+    pub(super) gate: GateReplay,
 }
 
 impl Shard {
@@ -74,6 +81,7 @@ impl Shard {
             has_joined: false,
             is_replica: false,
             standing: None,
+            gate: GateReplay::default(),
         }
     }
 
@@ -88,9 +96,18 @@ impl Shard {
         same("what the node tells the bus of its data", &self.standing.take().as_ref(), &reported)
     }
 
-    /// Replays a record. `state` is that of the bus.
-    pub(super) fn take(&mut self, event: ShardEvent, config: &Config, state: &NodeState) -> Replayed {
+    /// Replays a record. `state` is that of the bus, and `is_saved` says whether nodes.conf has it.
+    pub(super) fn take(
+        &mut self,
+        event: ShardEvent,
+        config: &Config,
+        state: &NodeState,
+        is_saved: bool,
+    ) -> Replayed {
         match event {
+            ShardEvent::Gate(event) => {
+                self.gate.take(event, Known { core: state, is_saved, offset: self.stream.offset })
+            }
             ShardEvent::Step { stream, event, outcome, after } => {
                 let (what, rule) = (format!("the result of {event:?}"), rule_of(&event));
                 let mine = self.step(stream, event, state)?;
@@ -244,11 +261,11 @@ pub(super) fn problem(text: &str) -> Mismatch {
     (text.to_owned(), None, None)
 }
 
-fn require(fact: bool, otherwise: &str) -> Result<(), Mismatch> {
+pub(super) fn require(fact: bool, otherwise: &str) -> Result<(), Mismatch> {
     if fact { Ok(()) } else { Err(problem(otherwise)) }
 }
 
-fn same<T: PartialEq + Debug>(what: &str, model: &T, trace: &T) -> Result<(), Mismatch> {
+pub(super) fn same<T: PartialEq + Debug>(what: &str, model: &T, trace: &T) -> Result<(), Mismatch> {
     if model == trace {
         return Ok(());
     }
