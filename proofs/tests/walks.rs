@@ -83,9 +83,11 @@ const OF_STATES: [&str; 2] = ["S14", "S16"];
 const IN_THE_END: [&str; 8] = ["S1", "S6", "S7", "S8", "L1", "L2", "L3", "L6"];
 /// Properties that are also checked at the end if no operator dies.
 const OF_OPERATORS: [&str; 1] = ["L5"];
-/// Properties that can't fail in this world: it has one cluster, no replicas, no streams, and no node
-/// that is forgotten. Elections have walks of their own.
-const ELSEWHERE: [&str; 12] = ["S13", "L7", "S2", "S3", "L4", "S6m", "S11", "S12", "S17", "S18", "S19", "L8"];
+/// Properties that can't fail in this world: it has one cluster, no replicas, no streams, no views, and no
+/// node that is forgotten. Elections and views have walks of their own.
+const ELSEWHERE: [&str; 16] = [
+    "S13", "L7", "S2", "S3", "L4", "S6m", "S11", "S12", "S17", "S18", "S19", "L8", "S44", "S45", "S46", "L13",
+];
 
 /// The number of walks in a test, and in an ignored one.
 const WALKS: u64 = 250;
