@@ -82,7 +82,9 @@ pub(crate) fn run(args: &Prove) -> Exit {
         let tell = |(verdict, notes): (String, Vec<String>)| {
             [verdict].iter().chain(&notes).for_each(|line| out::line(format_args!("   {line}")));
         };
-        let holds = in_parallel(&[Scenario { mistake: args.mistake, ..*world.clone() }], explore_views, tell);
+        let threads = std::thread::available_parallelism().map_or(1, usize::from);
+        let explore = |scenario: &Scenario| explore_views(scenario, threads);
+        let holds = in_parallel(&[Scenario { mistake: args.mistake, ..*world.clone() }], explore, tell);
         return if holds { Exit::Success } else { Exit::Failure };
     }
     match args.write.as_deref().map_or_else(|| prove(args), |directory| write(directory).map(|()| true)) {
@@ -269,18 +271,18 @@ fn refinement_of_views(disturbances: u8) -> bool {
         "The cores and gates of small linearizable clusters are compared with the specification of the views.",
     );
     let names = &COMPARED_WORLDS[..if disturbances == 0 { 1 } else { COMPARED_WORLDS.len() }];
-    let explore = |name: &&str| explore_views(&*world(name)?).map(|(verdict, _)| verdict);
+    let explore = |name: &&str| explore_views(&*world(name)?, 1).map(|(verdict, _)| verdict);
     let assumed = "a stream continues only from a prefix, files keep what the system has promised, and nobody sends TAKEOVER. With --world, a verdict lists all that its world leaves out";
     each(names, explore, assumed)
 }
 
 /// Explores a linearizable world. Returns its verdict, and what was assumed or not tried.
-fn explore_views(scenario: &Scenario) -> Result<(String, Vec<String>), String> {
+fn explore_views(scenario: &Scenario, threads: usize) -> Result<(String, Vec<String>), String> {
     let name =
         format!("{} ({})", scenario.name.trim_start_matches(VIEWS), scenario.about.trim_end_matches('.'));
     let limits = Limits { first_violation: true, ..Limits::default() };
-    let run =
-        Run::new(scenario, &[], Method::threads(1), &limits, |_| {}).map_err(|e| format!("{name}: {e}"))?;
+    let run = Run::new(scenario, &[], Method::threads(threads), &limits, |_| {})
+        .map_err(|e| format!("{name}: {e}"))?;
     if let Some(story) = run.findings.violations.first() {
         return Err(format!("{name} is BROKEN:\n{}\n{}", story.complaint, story.steps()));
     }
