@@ -6,6 +6,7 @@ mod members;
 mod operate;
 mod replies;
 mod seeded;
+mod split;
 mod stops;
 mod switch;
 

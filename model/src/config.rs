@@ -94,6 +94,24 @@ pub trait Keyspace {
     fn keys_in_slot(&self, slot: crate::types::slot::Slot) -> u64;
     /// How many keys there are.
     fn total_keys(&self) -> u64;
+    /// What the [splits](crate::split::Splits) say about a slot. A shell without them answers `None`, and its
+    /// linearizable shards refuse SETSLOT.
+    fn pin(&self, slot: crate::types::slot::Slot) -> Option<Pin> {
+        let _ = slot;
+        None
+    }
+}
+
+/// Whether the data of a linearizable shard has its role in a slot. Otherwise that role follows its claim.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub enum Pin {
+    /// It has none.
+    Absent,
+    /// It has one, which a failover could undo.
+    Uncommitted,
+    /// Each member has one.
+    Firm,
 }
 
 /// No keys at all.

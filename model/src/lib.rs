@@ -18,7 +18,7 @@
 //! | [`migration`] | the jobs of atomic slot migration, as Valkey and Redis run them | [`NodeState::step`], for [`Input::Job`] |
 //! | [`views`] | the members of a linearizable shard, and the gate that holds its replies | [`NodeState::step`], for [`migration::JobInput::View`] |
 //! | [`shard`] | whose data is newer, who copies whom, and who may join after a start | the shell, which moves the data |
-//! | [`split`] | which of two linearizable shards serves a key during a SETSLOT move | the shell, one for each slot. The node does not use it yet |
+//! | [`split`] | which of two linearizable shards serves a key during a SETSLOT move | the shell, beside its keys |
 //! | [`pace`] | time stamps, armed timers, and when a heartbeat is due | the shell, which passes its clock in |
 //! | [`OwnRule`] | a rule of your own, which stands between the input and the built-in rules | you; [`NodeState::follow_own_rule`] sets it |
 //! | [`wire`], [`nodes_conf`], [`view`] | messages as bytes, nodes.conf as text, what CLUSTER NODES, SLOTS, SHARDS and INFO show | |
@@ -168,7 +168,7 @@ pub mod views;
 mod vocabulary;
 pub mod wire;
 
-pub use config::{Config, EndpointType, Keyspace, NoKeys};
+pub use config::{Config, EndpointType, Keyspace, NoKeys, Pin};
 pub use effect::{Effect, Effects, Reply, Stamp, To};
 pub use input::{Delay, Dice, Input, Link, Receipt, Timer};
 pub use message::{Body, GossipEntry, Header, Heartbeat, Message};

@@ -162,7 +162,8 @@ impl NodeState {
             without_copy,
             redirects_missing_slots: config.rules.replicas_redirect_missing_slots,
             migrating: self.migrating.clone(),
-            importing: self.importing.clone(),
+            // In a linearizable shard only the split lets a request in.
+            importing: if self.shard_view().is_some() { BTreeMap::new() } else { self.importing.clone() },
             awaited_claims: self.awaited_claims(&config.rules).map(|(slot, node)| (slot, node.id)).collect(),
             owner_serves,
             served,

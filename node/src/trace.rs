@@ -159,6 +159,8 @@ pub enum Answer {
     InSlot(Slot, u64),
     /// The number of all keys.
     Total(u64),
+    /// Whether a slot is pinned. The nodes of earlier formats had no splits, and gave no such answer.
+    Pin(Slot, slotproof_model::Pin),
 }
 
 /// Returns a quick hash of a frame's bytes, without the report about files, which no step reads.

@@ -49,13 +49,13 @@ const LAYERS: &[Layers] = &[
         folder: "engine",
         order: "databases held_parts < clients outbox session tracking call command waiting < names needs hook < evict < reclaim sweep < limits pause \
                 < long_values propagate moves < blocks lineage replicas role stream unapplied < held_replies < held_requests \
-                < slot_loads slowlog standstill < commit gate < monitor < pubsub < refusals request postponed \
+                < slot_loads slowlog standstill < commit gate < monitor < pubsub < splits < refusals request postponed \
                 < access blocked decide dispatch transaction imports < copies repeat settings < shutdown < scripts",
     },
     Layers {
         package: "node",
         folder: "cluster",
-        order: "settings < offline recorded < files < admission < bus handover views < step < migration < show < hook",
+        order: "settings < offline recorded < files < admission < bus handover splits views < step < migration < show < hook",
     },
     Layers { package: "harness", folder: "", order: "input < text < report < admin < lab < cli" },
     Layers {

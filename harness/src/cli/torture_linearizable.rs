@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use clap::Args;
 use slotproof::lab::cluster::Cluster;
-use slotproof::lab::torture::linearizable::{self, Fault, Plan, Shape, Summary};
+use slotproof::lab::torture::linearizable::{self, Fault, Plan, Runs, Shape, Summary};
 use slotproof_model::views::Mistake;
 
 use super::exit::Exit;
@@ -36,6 +36,10 @@ pub(super) struct Options {
     /// The number of clusters that run at the same time.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=64))]
     clusters: u8,
+    /// These programs reshard a slot all the time, are killed at random requests, and run fix. For example
+    /// redis-cli,valkey-cli.
+    #[arg(long, value_name = "PROGRAMS", value_delimiter = ',')]
+    reshard_with: Vec<PathBuf>,
     /// Run the same rounds with cluster-linearizable no, to see what the setting prevents.
     #[arg(long)]
     setting_off: bool,
@@ -68,6 +72,7 @@ fn rounds(options: &Options) -> io::Result<Summary> {
         time: Duration::from_secs(options.minutes.saturating_mul(60)),
         faults: options.faults.clone(),
         clusters: options.clusters,
+        tools: options.reshard_with.clone(),
         shape: Shape { is_on, node_timeout_ms, mistake: options.mistake, ..Shape::default() },
     };
     let ended = |seed: u64, series: &Summary, cluster: &Cluster| {
@@ -90,9 +95,18 @@ fn tell(summary: &Summary) {
         out::line(format_args!("{:<14} {rounds:>6} {:>12} ms", format!("{fault:?}"), outage.as_millis()));
     }
     let (rounds, (begun, moved)) = (summary.rounds.values().map(|it| it.0).sum::<u64>(), summary.handovers);
+    let moves = match summary.tools {
+        Runs { reshards: 0, killed: 0, fixes: 0 } => {
+            format!("{moved} of {begun} hand-overs moved their slot")
+        }
+        Runs { reshards, killed, fixes } => {
+            format!(
+                "The tools finished {reshards} reshards and {fixes} runs of fix, and were killed {killed} times"
+            )
+        }
+    };
     out::line(format_args!(
-        "{rounds} rounds with {} requests, of which {} writes stayed in doubt. {moved} of {begun} hand-overs moved their \
-         slot. {} steps of the nodes were replayed through the model.",
+        "{rounds} rounds with {} requests, of which {} writes stayed in doubt. {moves}. {} steps of the nodes were replayed through the model.",
         summary.requests, summary.in_doubt, summary.steps
     ));
     out::line(format_args!(

@@ -68,7 +68,6 @@ pub(super) fn lines_with_data(rig: &Rig) -> io::Result<Vec<String>> {
 fn a_stopped_replica_holds_each_command_that_is_not_exempt() -> io::Result<()> {
     let rig = start_patient()?;
     let mut lines = lines_with_data(&rig)?;
-    // The cluster is down after this one.
     lines.push("CLUSTER DELSLOTS 9".into());
     rig.network.isolate(&[0]);
     let sent = lines.iter().map(|line| Sent::to(&rig, 0, line)).collect::<io::Result<Vec<_>>>()?;

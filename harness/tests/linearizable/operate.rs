@@ -47,7 +47,7 @@ fn a_plan_knows_the_guarantee_and_its_limits() -> io::Result<()> {
             "{command} {reshard} --migration key-by-key{}",
             if command == "plan" { "" } else { " --yes" }
         ));
-        assert!(text.contains("move only by hand-over"), "{text}");
+        assert!(text.contains("only by hand-over"), "{text}");
     }
 
     rig.node(3).ask("CONFIG SET cluster-linearizable no")?;

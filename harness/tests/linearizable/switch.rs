@@ -29,11 +29,12 @@ fn a_cluster_is_switched_on_and_off_and_then_holds_ordinary_elections() -> io::R
     switch(&mut rig, true)?;
     rig.wait_ready()?;
     assert_eq!(rig.node(0).ask(&format!("INCR {key}"))?, Value::Int(2));
-    assert!(
-        error_of(&rig, 0, &format!("CLUSTER SETSLOT 0 MIGRATING {}", rig.network.name(1)))
-            .contains("cluster reshard")
-    );
+    // A shard keeps its views while it has a part in a split.
+    split::open(&rig, 0, 1)?;
     switch(&mut rig, false)?;
+    wait_for("the third shard has no view", || Ok(rig.node(2).info("cluster_linearizable")? == "off"))?;
+    [0, 1].into_iter().try_for_each(|at| shows(&rig, at, "linearizable", "on"))?;
+    (0..2).try_for_each(|at| rig.node(at).ask("CLUSTER SETSLOT 0 STABLE").map(drop))?;
     let is_plain = |node: &slotproof::lab::cluster::Node| {
         Ok(!node.ask("CLUSTER INFO")?.text().unwrap().contains("cluster_view"))
     };

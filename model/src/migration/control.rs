@@ -47,6 +47,7 @@ impl NodeState {
                 return Err("Target node can not be this node.".into());
             }
             self.views_allow_job(*target)?;
+            self.pins_allow_job(&slots, cx.keys)?;
             jobs.push(Job::new(name, Role::Source, Some(*target), slots, Stage::Connecting));
         }
         self.jobs.named =
@@ -126,6 +127,7 @@ impl NodeState {
         } else {
             let owner = self.owner_of_ranges(&slots)?;
             self.views_allow_job(source)?;
+            self.pins_allow_job(&slots, cx.keys)?;
             self.is_new_import(name, &slots)?;
             if self.is_handing_over(&slots) {
                 return Err("A hand-over of these slots is being decided".into());

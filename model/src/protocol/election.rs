@@ -90,6 +90,7 @@ impl NodeState {
     }
 
     /// The masters about which this node has voted. Their other replicas get no vote for now.
+    #[cfg(any(test, feature = "check"))]
     pub(crate) fn voted_about(&self) -> impl Iterator<Item = &NodeId> {
         self.voted_about.iter()
     }

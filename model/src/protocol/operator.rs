@@ -237,7 +237,8 @@ impl NodeState {
         self.save_update();
         // A node that only hears of a new owner hears of it again after a power failure.
         let is_told = !mine && matches!(action, SetSlot::Node(Ok(owner)) if *owner != self.me);
-        if cx.config.rules.setslot_fsyncs && !is_told {
+        // A linearizable shard has made its claim durable, and its marks only steer.
+        if cx.config.rules.setslot_fsyncs && !is_told && self.shard_view().is_none() {
             self.todo.fsync = true;
         }
         self.own_slots_changed(cx);
@@ -277,6 +278,9 @@ impl NodeState {
         self.del_slot(slot, cx);
         if let Some(i) = self.index(&node) {
             self.bind(slot, i);
+        }
+        if mine != to_me {
+            self.copy_follows_claim(node);
         }
         // A replica that repeats the command does for its shard what its master will do.
         let master = self.top_master(&self.me);

@@ -99,7 +99,7 @@ impl NodeState {
     /// - **Worlds**: `failover-unheard-owner`, `hardened-unheard-owner`, `hardened-unheard-migration`
     pub fn own_slots_before(&self, command: &Command, rules: &Rules) -> Option<OwnSlots> {
         let Command::SetSlot { slots, action } = command else { return None };
-        if !self.is_master() || self.successor().is_some() {
+        if !self.is_master() || self.successor().is_some() || self.shard_view().is_some() {
             return None;
         }
         match action {

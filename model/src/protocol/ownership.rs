@@ -66,9 +66,10 @@ impl NodeState {
                 self.set_not_claiming(slot, false);
                 continue;
             }
+            let is_pinned = self.yields_claim(slot, sender, cx.keys);
             if rules.importing_ignores_claims && self.importing.contains_key(&slot)
                 || self.is_handed_over(slot, &sender, epoch)
-                || self.defends(slot, epoch)
+                || !is_pinned && self.defends(slot, epoch)
             {
                 continue;
             }
@@ -85,7 +86,11 @@ impl NodeState {
                 continue;
             }
             self.claim_moves(slot);
-            if owner == Some(me) && cx.keys.keys_in_slot(slot) > 0 && !self.keeps_keys(slot, &sender) {
+            if owner == Some(me)
+                && !is_pinned
+                && cx.keys.keys_in_slot(slot) > 0
+                && !self.keeps_keys(slot, &sender)
+            {
                 lost_with_keys.push(slot);
             }
             former.extend(owner.map(|owner| self.peers[owner].id));
@@ -102,6 +107,10 @@ impl NodeState {
                 // The import goes on from the new owner. If that is my master, the import is complete.
                 let is_mine = self.peers[me].master == Some(sender);
                 self.set_importing(slot, (!is_mine).then_some(sender));
+            }
+            if is_pinned {
+                self.set_migrating(slot, None);
+                self.copy_follows_claim(sender);
             }
             self.set_not_claiming(slot, false);
             self.save_fsync();

@@ -70,7 +70,7 @@ impl NodeState {
     /// - **Switches**: `departures_reach_replicas`
     /// - **Worlds**: `hardened-replaced-empty-source`, `hardened-unreplicated-key`
     pub fn confirms_departures(&self, slot: Slot, rules: &Rules) -> bool {
-        let is_mine = self.owner_index(slot) == Some(self.my_index());
+        let is_mine = self.owner_index(slot) == Some(self.my_index()) && self.shard_view().is_none();
         rules.departures_reach_replicas && is_mine && self.is_master() && self.migrating.contains_key(&slot)
     }
 

@@ -1,5 +1,8 @@
 //! The calls. A shard makes one at a time, and no time limit ends it. A home calls only HOME, and a
 //! guest only KEYS and DONE. So keys move only towards the home.
+//!
+//! A TAKEOVER can undo committed steps, and leave two homes or none. A new call then finds a role that it
+//! could not find otherwise, and sets that right.
 
 use super::{Call, Effects, Message, Role, Shard, Split, Verdict};
 
@@ -38,21 +41,30 @@ impl<S: Copy + Ord, K: Clone + Ord> Split<S, K> {
         }
         // The late answer to the shard's own call would undo the offer, or delete a key of the new
         // home. KEYS and DONE never wait, so two calls cannot wait for each other.
-        if *call == Call::Home && self.record.call.is_some() && !mistake!(self, OfferDoesNotWait) {
+        let is_busy = *call == Call::Home && self.record.call.is_some() && !mistake!(self, OfferDoesNotWait);
+        // The offers of two homes could, so there it is refused.
+        if is_busy && !shard.may_have_lost_steps() {
             return Effects::NONE;
         }
-        let is_willing = self.wants_slot_from(from) && shard.has_room();
+        let is_willing = !is_busy && self.wants_slot_from(from) && shard.has_room();
         let is_from_guest = self.record.role == Some(Role::Home(from));
+        let has_no_other_peer = self.record.peer().is_none_or(|peer| peer == from);
         let is_accepted = match (call, self.record.role) {
             // Keys without a role are left from other rules, and may be old.
             (Call::Home, None) => is_willing && (shard.is_empty() || mistake!(self, AdoptsStrayKeys)),
-            (Call::Home, Some(_)) => is_willing && self.record.peer() == Some(from),
-            (Call::Keys(_), _) => is_willing && is_from_guest,
-            (Call::Done, _) => is_from_guest,
+            (Call::Home, Some(_)) => is_willing && has_no_other_peer,
+            (Call::Keys(_), _) => {
+                is_willing && (is_from_guest || has_no_other_peer && self.record.call.is_none())
+            }
+            (Call::Done, _) => true,
         };
         match call {
             Call::Home if is_accepted => self.take_role(Some(Role::Home(from))),
-            Call::Done if is_accepted => self.take_role(Some(Role::Sole)),
+            Call::Keys(_) if is_accepted && !is_from_guest => self.take_role(Some(Role::Home(from))),
+            // The home of a guest that has called DONE may have passed the slot on.
+            Call::Done if is_from_guest || self.record.peer() == Some(from) && self.record.call.is_none() => {
+                self.take_role(Some(Role::Sole))
+            }
             _ => {}
         }
         let verdict = Verdict { number, is_accepted };
@@ -63,7 +75,10 @@ impl<S: Copy + Ord, K: Clone + Ord> Split<S, K> {
 
     /// Ends the shard's own call.
     pub(super) fn finish(&mut self, from: S, verdict: Verdict) -> Effects<S, K> {
-        let fits = verdict.number == self.record.sent || mistake!(self, CountsAnyAnswer);
+        // The peer has seen a later call, which a TAKEOVER has made this shard forget.
+        let is_forgotten = verdict.number > self.record.sent;
+        let verdict = Verdict { is_accepted: verdict.is_accepted && !is_forgotten, ..verdict };
+        let fits = verdict.number >= self.record.sent || mistake!(self, CountsAnyAnswer);
         let Some((_, call)) = self.record.call.take_if(|(to, _)| *to == from && fits) else {
             return Effects::NONE;
         };

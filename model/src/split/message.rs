@@ -4,6 +4,7 @@ use super::{Call, Verdict};
 
 /// A message about one slot.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Message<S, K> {
     /// A call, which the receiver applies once.
     Call {

@@ -1,5 +1,4 @@
 //! The split: a SETSLOT move between linearizable shards. `docs/design/split.md` explains the rules.
-//! The node does not run them yet.
 //!
 //! Each key of a slot is at one shard. The *home* is the only shard that may create keys, and its
 //! *guest* serves the keys that it still has. Commands only steer, and only calls change who may serve.
@@ -11,18 +10,18 @@
 //! | `calls.rs` | HOME, KEYS and DONE, and the loss of a peer |
 //! | `steering.rs` | which calls the table of slots, the marks and MIGRATE cause |
 //! | `founding.rs` | how a slot gets its first home |
+//! | `table.rs`, `stored.rs`, `requests.rs`, `commands.rs` | [`Splits`]: all slots of a shard beside a node's core, with their commits |
 //!
 //! # What a shell must promise
 //!
-//! - It keeps one [`Split`] for each slot, at the master of the shard.
+//! - It keeps one [`Split`] for each slot, at the master of the shard. [`Splits`] does that and the timing below.
 //! - It commits each change of the [`Record`] together with the [`Effects`] of that step. A successor
 //!   or a restarted master gives the last committed record to [`Split::new`].
 //! - A reply to a client leaves only after the gate has confirmed all earlier steps. So does each
 //!   message that [`Split::awaits_commit`].
 //! - It calls [`Split::advance`] after each change, with a pause after a refusal. It repeats the
 //!   messages of [`Split::unanswered`].
-//! - A key changes only by a request that [`Split::route`] serves, or by an effect. A key that
-//!   [`Split::is_frozen`] neither expires nor is evicted.
+//! - A key changes only by a request that [`Split::route`] serves, or by an effect, or it expires or is evicted.
 
 /// Whether a seeded fault of these rules is set.
 macro_rules! mistake {
@@ -39,18 +38,26 @@ macro_rules! mistake {
 }
 
 mod calls;
+mod commands;
 mod founding;
 mod message;
 mod record;
+mod requests;
 mod serving;
 mod steering;
+mod stored;
+mod table;
 
 use std::collections::BTreeSet;
 
+pub use commands::{Order, Transfer};
 pub use message::Message;
 pub use record::{Call, Record, Role, Verdict};
+pub use requests::{Answer, Asker, Delivery};
 pub use serving::{Request, Route};
 pub use steering::{Migration, Steering};
+pub use stored::Records;
+pub use table::{Changes, Key, Keys, Parcel, Remark, Splits};
 
 #[cfg(feature = "check")]
 pub use crate::mutation::split::Mistake;
@@ -65,6 +72,10 @@ pub trait Shard<S, K> {
     fn has_room(&self) -> bool;
     /// The other shards that it knows. A shard that was forgotten never returns under its name.
     fn peers(&self) -> &[S];
+    /// Whether a TAKEOVER may have undone committed steps of this shard, or of the sender of the present message.
+    fn may_have_lost_steps(&self) -> bool {
+        false
+    }
 }
 
 /// What the shell has to do after a message.
@@ -91,7 +102,7 @@ impl<S, K> Effects<S, K> {
 
 /// One shard's part in one slot. Slots share nothing, so any number of them can move at once.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Split<S, K> {
+pub struct Split<S: Ord, K> {
     me: S,
     record: Record<S, K>,
     steering: Steering<S>,
@@ -130,6 +141,11 @@ impl<S: Copy + Ord, K: Clone + Ord> Split<S, K> {
         match message {
             Message::Call { number, call } => return self.apply(from, *number, call, shard),
             Message::Answer(verdict) => return self.finish(from, *verdict),
+            // The sender still takes this shard for its peer, and would wait forever.
+            Message::Question(_) if self.record.role.is_none() && shard.may_have_lost_steps() => {
+                self.founding = None;
+                self.call(from, Call::Done);
+            }
             Message::Question(keys) => return Effects::reply(self.answer_question(from, keys, shard)),
             Message::Inquiry { number } => return Effects::reply(self.answer_inquiry(*number, shard)),
             Message::Lacks { keys, sent } => self.note_lacks(from, keys, *sent),

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 /// A shard's role in a slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Role<S> {
     /// It is the home, and has no guest.
     Sole,
@@ -15,6 +16,7 @@ pub enum Role<S> {
 
 /// What one shard asks of another. A refused call changes nothing.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Call<K> {
     /// The home offers its role, and becomes the guest.
     Home,
@@ -26,6 +28,7 @@ pub enum Call<K> {
 
 /// The outcome of a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Verdict {
     /// The number that the caller gave the call.
     pub number: u64,
@@ -34,8 +37,9 @@ pub struct Verdict {
 }
 
 /// The state that survives a restart and a failover.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Record<S, K> {
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub struct Record<S: Ord, K> {
     /// A shard without a role serves no key.
     pub role: Option<Role<S>>,
     /// The number of the shard's last call or inquiry.
@@ -46,13 +50,13 @@ pub struct Record<S, K> {
     pub seen: BTreeMap<S, Verdict>,
 }
 
-impl<S, K> Default for Record<S, K> {
+impl<S: Ord, K> Default for Record<S, K> {
     fn default() -> Self {
         Self { role: None, sent: 0, call: None, seen: BTreeMap::new() }
     }
 }
 
-impl<S: Copy, K> Record<S, K> {
+impl<S: Copy + Ord, K> Record<S, K> {
     /// Returns the other shard of the split.
     pub fn peer(&self) -> Option<S> {
         match self.role? {

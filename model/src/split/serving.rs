@@ -79,7 +79,8 @@ impl<S: Copy + Ord, K: Clone + Ord> Split<S, K> {
         matches!(&self.record.call, Some((_, Call::Keys(keys))) if keys.binary_search(key).is_ok())
     }
 
-    /// A guest gets no new keys, so its answer is true until it accepts an offer. A shard whose own offer has
+    /// A guest gets no new keys, so its answer is true until it accepts an offer. A frozen key counts even if it has
+    /// expired, because the home may still get it. A shard whose own offer has
     /// no answer yet still creates keys, so it is silent, and the new home waits.
     pub(super) fn answer_question(
         &self,
@@ -87,7 +88,8 @@ impl<S: Copy + Ord, K: Clone + Ord> Split<S, K> {
         keys: &[K],
         shard: &impl Shard<S, K>,
     ) -> Option<Message<S, K>> {
-        let lacks = |key: &&K| !shard.has(key) || mistake!(self, LacksFrozenKeys) && self.is_frozen(key);
+        let lacks =
+            |key: &&K| if self.is_frozen(key) { mistake!(self, LacksFrozenKeys) } else { !shard.has(key) };
         let is_guest = self.record.role == Some(Role::Guest(from)) || mistake!(self, HomeAnswersQuestion);
         let sent = self.record.sent;
         is_guest.then(|| Message::Lacks { keys: keys.iter().filter(lacks).cloned().collect(), sent })

@@ -56,7 +56,7 @@ impl<S: Copy + Ord, K: Clone + Ord> Split<S, K> {
     /// that is to have the slot, and an owner without a role begins to found the slot.
     pub fn advance(&mut self, shard: &impl Shard<S, K>) {
         match self.record.role {
-            None if self.claims() => self.begin_founding(shard),
+            None if self.claims() && self.record.call.is_none() => self.begin_founding(shard),
             Some(Role::Guest(home)) if shard.is_empty() || mistake!(self, LeavesWithKeys) => {
                 self.call(home, Call::Done);
             }

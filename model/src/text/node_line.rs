@@ -18,6 +18,10 @@ pub trait Stamps {
     fn pong_received_ms(&self, node: &NodeId) -> u64;
     /// Whether there is a connection of mine to this node, established or not.
     fn connected(&self, node: &NodeId) -> bool;
+    /// The slots that are [shown as importing](crate::split::Splits::unmarked_imports) without a mark.
+    fn unmarked_imports(&self) -> BTreeMap<Slot, NodeId> {
+        BTreeMap::new()
+    }
 }
 
 /// The answers for a node that has never sent a PING, and has no connections.
@@ -81,7 +85,10 @@ impl NodeLine<'_> {
         let link = if connected { "connected" } else { "disconnected" };
         let (ping, pong) = (stamps.ping_sent_ms(self.id), stamps.pong_received_ms(self.id));
         write!(out, " {ping} {pong} {} {link}", self.epoch)?;
-        write_slots(self.slots, self.open, out)
+        let Some((migrating, importing)) = self.open else { return write_slots(self.slots, None, out) };
+        let mut shown = stamps.unmarked_imports();
+        shown.extend(importing);
+        write_slots(self.slots, Some((migrating, &shown)), out)
     }
 }
 

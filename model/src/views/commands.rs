@@ -10,17 +10,14 @@ use crate::state::NodeState;
 use crate::state::views::Inquiry;
 use crate::types::id::NodeId;
 use crate::types::slot::{Slot, SlotSet};
-use crate::vocabulary::command::{Command, Failover, SetSlot};
+use crate::vocabulary::command::{Command, Failover};
 use crate::vocabulary::handover::Outcome;
 use crate::vocabulary::job::Role;
 use crate::vocabulary::view::{Stamp, View};
 use crate::vocabulary::view_call::{Call, Resignation};
 
-const KEY_BY_KEY: &str = "A linearizable shard moves no slot key by key, because a crash could bring deleted keys \
-    back. Use `slotproof cluster reshard`, or CLUSTER MIGRATESLOTS";
-
 /// A TAKEOVER raises the bits of a view's number from this one on, so it is above all that ballots have chosen.
-const TAKEOVERS: u32 = 48;
+pub(super) const TAKEOVERS: u32 = 48;
 
 impl NodeState {
     /// Whether a command takes me out of my shard.
@@ -76,16 +73,14 @@ impl NodeState {
         cx: &mut StepContext<'_>,
     ) -> Option<Result<(), Box<str>>> {
         self.views.as_ref()?;
-        let (is_in_shard, me) = (self.shard_view().is_some(), Ok(self.me));
+        if let Some(why) = self.refusal_of_slots(command, cx.keys) {
+            // The mistakes of a command come first.
+            let reply = cx.keys.pin(Slot::new(0)).map(|_| self.ordinary_reply(command, cx.config, cx.keys));
+            return Some(Err(if let Some(Reply::Error(mistake)) = reply { mistake } else { why }));
+        }
+        let is_in_shard = self.shard_view().is_some();
         let takes = |slots: &[Slot]| slots.iter().any(|slot| self.has_consented_for(*slot));
-        let is_mine = |slot: &Slot| self.myself().slots.contains(*slot);
         let why = match command {
-            Command::SetSlot { slots, action: SetSlot::Node(owner) } if is_in_shard => {
-                slots.iter().any(|slot| is_mine(slot) != (*owner == me)).then_some(KEY_BY_KEY)?
-            }
-            Command::SetSlot { action: SetSlot::Stable, .. } => return None,
-            Command::SetSlot { .. } if is_in_shard => KEY_BY_KEY,
-            Command::SetSlot { slots, .. } if takes(slots) => KEY_BY_KEY,
             Command::AddSlots(list) if takes(&list.slots) => "These slots may belong to a linearizable shard",
             Command::Failover(Failover::Takeover) if is_in_shard => return Some(self.take_shard_over(cx)),
             Command::Failover(Failover::Takeover) => {

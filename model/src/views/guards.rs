@@ -22,6 +22,14 @@ pub fn joins_at_once(admission: &Admission) -> Option<bool> {
     }
 }
 
+/// Returns the error of a move in which only this node has no views.
+pub(super) fn between_unlike_shards(without: NodeId) -> String {
+    format!(
+        "Slots move only between two linearizable shards or two ordinary ones, and that of {without} is not \
+         linearizable. CLUSTER INFO there shows what it waits for"
+    )
+}
+
 impl NodeState {
     /// Keeps the name of my copy only if the files have all that it has confirmed.
     pub(super) fn judge_files(&mut self, files: Files) {
@@ -124,19 +132,13 @@ impl NodeState {
     /// Refuses a job with another master, unless both shards are linearizable or none is.
     pub(crate) fn views_allow_job(&self, peer: NodeId) -> Result<(), String> {
         let Some(views) = &self.views else { return Ok(()) };
-        let without = match (self.shard_view(), self.view_of(peer)) {
-            _ if self.has_lost_view() => return Err("The shard of this node has stopped".into()),
+        match self.lacks_view_beside(peer) {
+            _ if self.has_lost_view() => Err("The shard of this node has stopped".into()),
             _ if !views.consents.is_empty() || views.founding.is_some() => {
-                return Err("The cluster is becoming linearizable. Try again in a moment".into());
+                Err("The cluster is becoming linearizable. Try again in a moment".into())
             }
-            (Some(_), None) => peer,
-            (None, Some(_)) => self.me,
-            _ => return Ok(()),
-        };
-        Err(format!(
-            "Slots move only between two linearizable shards or two ordinary ones, and that of {without} is not \
-             linearizable. CLUSTER INFO there shows what it waits for"
-        ))
+            without => without.map_or(Ok(()), |node| Err(between_unlike_shards(node))),
+        }
     }
 
     /// Whether a ballot keeps this master from opening the record of a hand-over.

@@ -12,6 +12,7 @@
 //! | `roles.rs` | a view gives a node its role, and a copy has its own slots |
 //! | `status.rs`, `first.rs` | how views spread, and how a shard gets its first one |
 //! | `guards.rs`, `commands.rs` | what the bus, hand-overs and operators may do |
+//! | `claims.rs`, `shards.rs` | what the [split](crate::split) needs: when a claim may change, and the other shards |
 //! | `stop.rs`, `info.rs` | why a shard does not serve, and what CLUSTER INFO shows |
 //! | `watch.rs` | when a node leads a ballot. Only progress depends on it |
 //!
@@ -33,6 +34,7 @@ macro_rules! mistake {
 }
 
 mod ballots;
+mod claims;
 mod commands;
 mod compare;
 mod first;
@@ -42,6 +44,7 @@ mod info;
 #[cfg(feature = "check")]
 mod probe;
 mod roles;
+mod shards;
 mod state;
 mod status;
 mod step;

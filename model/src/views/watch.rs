@@ -70,6 +70,8 @@ pub struct Facts<'a> {
     pub offset: i64,
     /// Whether this replica has confirmed all that it has got.
     pub has_confirmed_all: bool,
+    /// Whether the shard has a [split](crate::split::Splits::open_slot), and so must not take its last view.
+    pub has_open_split: bool,
     /// The gate.
     pub gate: &'a Gate,
     /// The readers of the stream.
@@ -257,7 +259,8 @@ impl Watch {
             );
             return inputs.extend((now - self.since > CATCH_UP_MS).then_some(Input::Impatient));
         }
-        let mut plan = Plan { is_last: ends_views(core, views, config), ..Plan::default() };
+        let mut plan =
+            Plan { is_last: ends_views(core, views, config) && !facts.has_open_split, ..Plan::default() };
         let has_resigned = |member: &Member| {
             core.peer(&member.node).is_none() || core.has_resigned(&member.node, view.stamp)
         };
@@ -464,6 +467,7 @@ mod tests {
                 is_replaced: false,
                 offset: 0,
                 has_confirmed_all: true,
+                has_open_split: false,
                 gate,
                 feeds: &[],
             };

@@ -51,7 +51,9 @@ struct Undecided {
 pub(super) fn is_call(frame: &[u8]) -> bool {
     let is_module =
         wire::packet_type(frame).and_then(|it| wire::TYPE_NAMES.get(usize::from(it))) == Some(&"module");
-    is_module && wire::decode(frame).is_ok_and(|message| call_in(&message).is_some())
+    is_module
+        && wire::decode(frame)
+            .is_ok_and(|it| call_in(&it).is_some() || super::splits::piece_in(&it.body).is_some())
 }
 
 fn is_chosen_view(call: &JobInput) -> bool {
@@ -74,6 +76,12 @@ impl Cluster {
         self.send(To::SameLink, message, self.greeted_link(&to));
     }
 
+    /// Whether a connection belongs to the node that a message names as its sender.
+    pub(super) fn is_from(&self, at: Link, from: NodeId) -> bool {
+        let is_tied = matches!(at, Link::Outbound(id) | Link::Inbound(Some(id)) if id == from);
+        is_tied && self.core.speaker(at, &from, &self.config.rules) == Some(from)
+    }
+
     /// Handles a call that has arrived in `frame`. It counts only on a connection that belongs to its
     /// sender, so neither a stranger nor a second node with a known name can vote.
     pub(super) fn receive_call(
@@ -83,8 +91,7 @@ impl Cluster {
         (from, frame): (NodeId, &[u8]),
         call: Result<JobInput, &str>,
     ) {
-        let is_tied = matches!(at, Link::Outbound(id) | Link::Inbound(Some(id)) if id == from);
-        let is_known = is_tied && self.core.speaker(at, &from, &self.config.rules) == Some(from);
+        let is_known = self.is_from(at, from);
         if !is_known && matches!(call, Ok(JobInput::View(_))) {
             // A node tells its views to each peer, also to one that is just meeting it.
             return;

@@ -7,15 +7,16 @@ use slotproof_model::migrate::SourceClaim;
 use slotproof_model::migration::JobInput;
 use slotproof_model::shard::confirmation::{self, ListedReplica, Subject, Verdict, Wait};
 use slotproof_model::shard::{self, ends_wait};
+use slotproof_model::split::{Answer, Key};
 use slotproof_model::views::Membership;
 use slotproof_model::{Command, Input, NodeId, OwnSlots, Slot, wire};
 use tokio::task::spawn_local;
 
 use super::bus::{during_script, tasks as bus};
 use super::settings::core_config;
-use super::{Cluster, cannot_save, migration, show, views};
+use super::{Cluster, cannot_save, migration, show, splits, views};
 use crate::config::key;
-use crate::engine::{Call, ClusterHook, Control, Place, Server};
+use crate::engine::{self, Call, ClusterHook, Control, Place, Server};
 use crate::net::{Connection, PortListener, accept_now};
 use crate::resp::Args;
 use crate::shard::seed;
@@ -81,6 +82,7 @@ impl Hook {
         for listener in &self.listeners {
             spawn_local(bus::accept(Rc::clone(&shared), Rc::clone(&self.node), Rc::clone(listener)));
         }
+        spawn_local(splits::run(Rc::clone(&shared), Rc::clone(&self.node)));
         spawn_local(bus::fire_soon(Rc::clone(&shared), Rc::clone(&self.node)));
         spawn_local(bus::cron(shared, Rc::clone(&self.node)));
         Ok(())
@@ -302,6 +304,36 @@ impl ClusterHook for Hook {
                 cluster.awaits_view(server, client, &command)
                     || cluster.awaits_epochs(server, client, &command)
             })
+    }
+
+    fn route_split(
+        &self,
+        server: &mut Server<'_>,
+        client: Place,
+        keys: (Slot, &[Key]),
+        is_asking: bool,
+    ) -> Option<Answer> {
+        self.node.borrow().route_split(server, client, keys, is_asking)
+    }
+
+    fn split_step(
+        &mut self,
+        server: &mut Server<'_>,
+        client: Place,
+        command: &engine::Command,
+        args: Args<'_>,
+    ) -> Result<Option<i64>, String> {
+        match self.joined {
+            Some(Ok(())) => self.node.borrow_mut().split_step(server, client, command, args),
+            _ => Ok(None),
+        }
+    }
+
+    fn needs_split(&self, control: &Control, slot: Slot, host: &str, port: u16) -> bool {
+        let cluster = self.node.borrow();
+        control.is_pinned(slot)
+            && control.splits.table.has_role(&cluster.core, slot)
+            && cluster.node_at(host, port).and_then(|node| cluster.other_shard_of(node)).is_some()
     }
 
     fn confirms_departures(&self, slot: Slot) -> bool {

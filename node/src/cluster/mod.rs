@@ -15,6 +15,7 @@ mod offline;
 mod recorded;
 mod settings;
 mod show;
+mod splits;
 mod step;
 mod views;
 
@@ -71,6 +72,7 @@ pub(crate) struct Cluster {
     reports: Reports,
     records: handover::Records,
     watching: views::Watching,
+    mail: splits::Mail,
     /// The state that this process last wrote to the file, without time stamps. Absent if that is
     /// not known.
     written: Option<Written>,
@@ -210,6 +212,7 @@ impl Cluster {
             reports: Reports::load(&path).map_err(StartError)?,
             records: handover::Records::default(),
             watching: views::Watching::default(),
+            mail: splits::Mail::default(),
             written: None,
             trace: Tracer::default(),
             statistics: Statistics::default(),
@@ -482,6 +485,13 @@ impl Cluster {
                 return true;
             }
         };
+        if let Some(piece) = splits::piece_in(&message.body) {
+            let Some((at, _)) = self.receipt(number, &message) else { return false };
+            if self.is_from(at, message.header.sender) {
+                self.read_piece(server, message.header.sender, piece);
+            }
+            return self.links.get(number).is_some();
+        }
         if let Some(call) = handover::call_in(&message) {
             let Some((at, _)) = self.receipt(number, &message) else { return false };
             self.receive_call(server, (number, at), (message.header.sender, bytes), call);
@@ -623,6 +633,11 @@ impl Cluster {
         if server.control.replication.take_joined() {
             self.input(server, Input::ReplicaJoined, None);
             server.control.aof.renew_mark();
+            if server.control.commit.gate.holds_output() {
+                server.control.splits.table.rewrite();
+                server.control.splits.is_due = true;
+                server.control.splits.wake.notify_one();
+            }
         }
     }
 
@@ -683,7 +698,7 @@ fn write_file(
     let connected = |id: &NodeId| links.outbound(id).is_some();
     let text = nodes_conf::render_for(
         &saved.0,
-        &Shown { clocks, connected: &connected },
+        &Shown { clocks, connected: &connected, imports: Default::default() },
         saved.1.as_deref(),
         tls_cluster,
     ) + saved.2.as_deref().unwrap_or_default();

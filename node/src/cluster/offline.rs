@@ -34,11 +34,11 @@ impl SavedCore {
             self.core.step(
                 &self.config,
                 Input::Job(JobInput::Loaded(imports)),
-                &server.data.dbs[0],
+                &server.core_keys(),
                 &mut out,
             );
         }
-        self.core.step(&self.config, Input::Start, &server.data.dbs[0], &mut out);
+        self.core.step(&self.config, Input::Start, &server.core_keys(), &mut out);
         let dropped = |effect| match effect {
             Effect::DropKeys(slot) => server.keyspace().drop_slot_silently(slot),
             _ => 0,

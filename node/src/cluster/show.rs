@@ -1,9 +1,11 @@
 //! The subcommands of CLUSTER. Those that change something are inputs of the core. The others show
 //! the state of the core.
 
+use std::collections::BTreeMap;
+
 use slotproof_model::shard::confirmation::{Phase, Replica, Subject, Verdict, Wait};
 use slotproof_model::view::{Endpoint, View};
-use slotproof_model::{Command, CommandError, Failover, Input, NodeId, Reply as Answer};
+use slotproof_model::{Command, CommandError, Failover, Input, NodeId, Reply as Answer, Slot};
 
 use super::Cluster;
 use super::bus::clocks::Shown;
@@ -15,7 +17,10 @@ pub(super) fn command(cluster: &mut Cluster, call: &mut Call<'_>) {
     let words: Vec<&[u8]> = call.args.from(1).iter().collect();
     match Command::parse(&words) {
         Ok(mut command) => {
-            if let Some(text) = refusal(cluster, call, &command) {
+            if let Some(text) = cluster
+                .refusal_of_splits(&call.server(), &command)
+                .or_else(|| refusal(cluster, call, &command))
+            {
                 return call.reply.error(text);
             }
             if let Command::Failover(Failover::Agreed { connected }) = &mut command {
@@ -25,8 +30,14 @@ pub(super) fn command(cluster: &mut Cluster, call: &mut Call<'_>) {
             if command == Command::SaveConfig {
                 cluster.file.catch_up();
             }
-            let dice = cluster.roll();
+            let (dice, slots) = (cluster.roll(), cluster.core.myself().slots.len());
+            if !call.session().in_exec {
+                call.control.splits.table.release(&command);
+            }
             let answer = cluster.input(&mut call.server(), Input::Command { command, dice }, None);
+            // The successor of a linearizable master has each slot for which that has said OK.
+            call.session_mut().outbox.shows_data |=
+                cluster.core.shard_view().is_some() && cluster.core.myself().slots.len() > slots;
             let is_refused = matches!(answer, Some(Answer::Error(_)));
             match answer {
                 Some(Answer::Ok) | None => call.reply.ok(),
@@ -49,7 +60,8 @@ pub(super) fn command(cluster: &mut Cluster, call: &mut Call<'_>) {
             }
             let offset = call.control.cluster_offset();
             let is_at_main_port = call.session().is_at_main_port(&call.control.config);
-            show(cluster, offset, is_at_main_port, call.reply, &words);
+            let imports = call.control.splits.table.unmarked_imports(&cluster.core, &call.data.dbs[0]);
+            show(cluster, (offset, imports), is_at_main_port, call.reply, &words);
         }
         Err(CommandError::Arity(name)) => {
             call.reply.error(format!("wrong number of arguments for 'cluster|{name}' command"));
@@ -93,14 +105,22 @@ fn info(cluster: &Cluster, call: &mut Call<'_>) {
     statistics.links_over_limit = cluster.links.over_limit;
     let ordinary = cluster.shown(call.control.cluster_offset(), true).info().text(&statistics);
     let is_current = call.control.current_data().is_some() && !call.control.is_ending();
-    call.reply.verbatim(ordinary + &cluster.core.view_info(is_current));
+    call.reply.verbatim(
+        ordinary + &cluster.core.view_info(is_current) + &call.control.splits.table.info(&cluster.core),
+    );
 }
 
-fn show(cluster: &Cluster, my_offset: u64, is_at_main_port: bool, reply: &mut Reply, words: &[&[u8]]) {
+fn show(
+    cluster: &Cluster,
+    (my_offset, imports): (u64, BTreeMap<Slot, NodeId>),
+    is_at_main_port: bool,
+    reply: &mut Reply,
+    words: &[&[u8]],
+) {
     let Some((name, rest)) = words.split_first() else { return reply.error("syntax error") };
     let view = cluster.shown(my_offset, is_at_main_port);
     let connected = |id: &NodeId| cluster.links.outbound(id).is_some();
-    let stamps = Shown { clocks: &cluster.clocks, connected: &connected };
+    let stamps = Shown { clocks: &cluster.clocks, connected: &connected, imports };
     let node = rest.first().copied().unwrap_or_default();
     match name.to_ascii_lowercase().as_slice() {
         b"nodes" => reply.verbatim(view.nodes(&stamps)),

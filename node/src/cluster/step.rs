@@ -87,7 +87,7 @@ impl Cluster {
             saving.insert(result).clone()
         };
         if self.trace.is_on() {
-            let keys = Recorded { keyspace: &server.data.dbs[0], answers: RefCell::default() };
+            let keys = Recorded { keyspace: server.core_keys(), answers: RefCell::default() };
             core.step_and_save(config, input.clone(), &keys, &mut out, save);
             let (answers, digest) = (keys.answers.into_inner(), core.digest());
             let unsaved = saving.clone().and_then(Result::err);
@@ -97,7 +97,7 @@ impl Cluster {
                 self.traced(TraceWriter::flush);
             }
         } else {
-            core.step_and_save(config, input, &server.data.dbs[0], &mut out, save);
+            core.step_and_save(config, input, &server.core_keys(), &mut out, save);
         }
         if let Some(result) = saving {
             self.was_saved(result);

@@ -102,6 +102,7 @@ impl Cluster {
     pub(super) fn pass_duty_on(&mut self, server: &mut Server<'_>) {
         if self.core.knows_views() {
             server.control.set_duty(&self.core, self.unsaved.is_none());
+            server.control.splits.table.follow(&self.core);
             server.warn_readers();
             let views = &mut server.control.views;
             if !std::mem::replace(&mut views.is_urgent, Watch::is_urgent(&self.core)) && views.is_urgent {
@@ -136,7 +137,7 @@ impl Cluster {
     pub(super) fn awaits_view(&mut self, server: &mut Server<'_>, client: Place, command: &Command) -> bool {
         let (now, id) = (self.now(), server.control.clients[client].id);
         let since = self.watching.asker.take_if(|(asker, _)| *asker == id).map_or(now, |(_, since)| since);
-        let input = self.core.view_input_before(command, &self.config, &server.data.dbs[0]);
+        let input = self.core.view_input_before(command, &self.config, &server.core_keys());
         let Some(input) = input.filter(|_| now - since <= self.node_timeout + WISH_MS) else { return false };
         self.watching.asker.get_or_insert((id, since));
         self.view_input(server, input);
@@ -194,6 +195,7 @@ impl Cluster {
             is_replaced: control.is_replacing_data(),
             offset: control.replication_offset(),
             has_confirmed_all: !control.views.is_unconfirmed,
+            has_open_split: control.splits.table.open_slot(&self.core, &server.data.dbs[0]).is_some(),
             gate: &control.commit.gate,
             feeds,
         }

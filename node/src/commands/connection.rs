@@ -36,6 +36,9 @@ pub(super) const SPECS: &[Spec] =
 
 fn ping(call: &mut Call<'_>) {
     let args = call.args;
+    if let Some(Err(why)) = call.repeat_records() {
+        return call.reply.error(why);
+    }
     match args.len() {
         1 | 2 if super::pubsub::ping(call, args.get(1).unwrap_or_default()) => {}
         1 => call.reply.status("PONG"),

@@ -3,18 +3,20 @@
 //! The whole server waits while this runs, as in Redis. The model also blocks the source until the
 //! reply arrives. [`slotproof_model::migrate::Transfer`] decides what is sent, deleted, tried again
 //! and answered. This module only reads and writes the bytes.
+//!
+//! Between linearizable shards the calls of a split have moved the keys before the command runs.
 
 use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
-use slotproof_model::key_slot;
 use slotproof_model::migrate::{AfterFailure, AfterReply, Failure, Request, Transfer};
+use slotproof_model::{NodeId, key_slot};
 
 use super::{Spec, text};
 use crate::config::key;
 use crate::data::{EventKind, Outline};
-use crate::engine::Call;
+use crate::engine::{Call, Control};
 use crate::net::tls::{is_tls_error, log_failure};
 use crate::net::{BlockingConnection, CachedSocket, Client, Dialer, Found, is_timeout, line};
 use crate::rdb::{Dialect, dump_in, has_expiring_fields};
@@ -40,20 +42,23 @@ const LEAST_COMPRESSED: usize = 512;
 /// reads that of Valkey. The request lacks its arguments, so it changes nothing and needs no rights.
 const DIALECT_PROBE: &[u8] = b"*1\r\n$7\r\nDELIFEQ\r\n";
 
+const NEEDS_SPLIT: &str = "A key is at only one linearizable shard, and waits for its move. So send this MIGRATE \
+    without COPY, and not in a transaction or a script";
+
 /// A new name of the connection is sent before this request, and so after the login.
 const FIRST_KEY: Request = Request::Restore(0);
 
 /// A valid request.
-struct Order<'a> {
-    host: String,
-    port: u16,
-    db: i64,
-    timeout: Duration,
-    copy: bool,
-    replace: bool,
+pub(crate) struct Order<'a> {
+    pub(crate) host: String,
+    pub(crate) port: u16,
+    pub(crate) db: i64,
+    pub(crate) timeout: Duration,
+    pub(crate) copy: bool,
+    pub(crate) replace: bool,
     /// AUTH with a password, or with a user and a password.
     auth: Vec<&'a [u8]>,
-    keys: Vec<&'a [u8]>,
+    pub(crate) keys: Vec<&'a [u8]>,
     /// Whether a key is a hash with expiring fields.
     needs_dialect: bool,
 }
@@ -68,11 +73,18 @@ fn migrate(call: &mut Call<'_>) {
         call.data.read(key).inspect(|it| order.needs_dialect |= has_expiring_fields(*it)).is_some()
     });
     if order.keys.is_empty() {
-        return call.reply.status("NOKEY");
+        let has_moved = call.session().split_wait.as_ref().is_some_and(|wait| wait.transfer.has_moved);
+        return call.reply.status(if has_moved { "OK" } else { "NOKEY" });
+    }
+    let (slot, control) = (key_slot(order.keys[0]), &*call.control);
+    if order.db == 0
+        && control.cluster.as_ref().is_some_and(|it| it.needs_split(control, slot, &order.host, order.port))
+    {
+        return call.reply.error(NEEDS_SPLIT);
     }
     // A transaction has waited at its EXEC.
     if call.session().in_script
-        && let Some(text) = call.server().refusal_of_nested_departure(key_slot(order.keys[0]))
+        && let Some(text) = call.server().refusal_of_nested_departure(slot)
     {
         return call.reply.error(text);
     }
@@ -84,7 +96,7 @@ fn migrate(call: &mut Call<'_>) {
     }
 }
 
-fn parse(args: Args<'_>) -> Result<Order<'_>, &'static str> {
+pub(crate) fn parse(args: Args<'_>) -> Result<Order<'_>, &'static str> {
     let (mut copy, mut replace, mut auth, mut keys) = (false, false, Vec::new(), None);
     let mut i = 6;
     while i < args.len() {
@@ -128,6 +140,37 @@ fn parse(args: Args<'_>) -> Result<Order<'_>, &'static str> {
         keys: keys.unwrap_or_else(|| args.from(3).iter().take(1).collect()),
         needs_dialect: false,
     })
+}
+
+/// Asks the target for its name in a cluster. Returns `None` if it gives none, and an error if it is silent.
+pub(crate) fn name_of_target(control: &mut Control, order: &Order<'_>) -> io::Result<Option<NodeId>> {
+    let dialer = Dialer::for_cluster(&control.config, &control.tls);
+    let mut ask = || {
+        let mut socket =
+            control.sockets.take(&dialer, &order.host, order.port, &order.auth, order.timeout)?;
+        let (mut client, mut out) = (Client::new(&mut socket.stream), Vec::new());
+        if !order.auth.is_empty() {
+            write_request(&mut out, [&[&b"AUTH"[..]], &order.auth[..]].concat().iter());
+        }
+        write_request(&mut out, ["CLUSTER", "MYID"].iter());
+        client.write_within(&out, order.timeout)?;
+        let mut next = || client.read_within(order.timeout, |bytes| line(bytes, MAX_LINE));
+        if !order.auth.is_empty() {
+            next()?;
+        }
+        let head = next()?;
+        let name = if head.starts_with(b"$40") { NodeId::parse(&next()?).ok() } else { None };
+        // Any other reply may be longer than what was read.
+        if name.is_some() || head.starts_with(b"-") {
+            control.sockets.put(&order.host, order.port, socket);
+        }
+        Ok(name)
+    };
+    // The target may have closed a connection that was kept.
+    match ask() {
+        Err(e) if !is_timeout(&e) => ask().or_else(|e| if is_timeout(&e) { Err(e) } else { Ok(None) }),
+        result => result,
+    }
 }
 
 /// Sends the keys, again if the model says so, and returns the result.

@@ -49,7 +49,7 @@ mod streams;
 mod strings;
 mod tracking;
 mod transaction;
-mod transfer;
+pub(crate) mod transfer;
 
 use std::sync::OnceLock;
 

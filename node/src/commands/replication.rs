@@ -7,7 +7,7 @@ use slotproof_model::shard::NoSync;
 
 use crate::commands::text;
 use crate::config::key;
-use crate::engine::{BLOCKS_CAPABILITY, Call, FileWait, NO_AOF, ReplyMode, Spec};
+use crate::engine::{BLOCKS_CAPABILITY, Call, FileWait, NO_AOF, ReplyMode, SPLITS_CAPABILITY, Spec};
 use crate::resp::parse_i64;
 use crate::shard::{Backlog, DumpContents, Link, Replication, Report, backlog_size, named_node};
 
@@ -181,6 +181,7 @@ fn replconf(call: &mut Call<'_>) {
             () if args.is(i, "capa") => {
                 call.session_mut().node = named_node(value).or(call.session().node);
                 call.session_mut().reads_blocks |= value == BLOCKS_CAPABILITY.as_bytes();
+                call.session_mut().reads_splits |= value == SPLITS_CAPABILITY.as_bytes();
                 let handshake = &mut call.session_mut().handshake;
                 handshake.eof |= value.eq_ignore_ascii_case(b"eof");
                 handshake.psync2 |= value.eq_ignore_ascii_case(b"psync2");

@@ -176,7 +176,12 @@ fn run(call: &mut Call<'_>, readonly: bool) -> Outcome {
         part.iter().flat_map(|e| request.get.iter().map(|p| others.lookup(p, e).map(Cow::Owned))).collect()
     };
     if let Some(routes) = call.control.routes.as_ref().filter(|_| request.has_patterns && !repeats) {
-        others.check_route(routes, &args[1])?;
+        let (slot, misses_key) = (key_slot(&args[1]), others.missing.get().is_some());
+        match call.control.splits.table.serves_patterns(slot, misses_key).filter(|_| deletes_expired) {
+            Some(true) => {}
+            Some(false) => return Err(try_again(routes)),
+            None => others.check_route(routes, &args[1])?,
+        }
     }
     // With patterns, the result depends on which other keys have expired, and on the order of a set in
     // memory. A cluster node of Redis 7.0 also refuses patterns, and the journal of a hand-over has only
@@ -242,6 +247,10 @@ fn sorted<'a>(
     }
 }
 
+fn try_again(routes: &RouteTable) -> Refusal {
+    format!("-{}", routes.error_text(Route::TryAgain, false).unwrap_or_default()).into()
+}
+
 /// Reads the keys that patterns form.
 struct OtherKeys<'a> {
     db: &'a Keyspace,
@@ -260,7 +269,7 @@ impl OtherKeys<'_> {
         let kind = RequestKind { asking: true, readonly: true, ..RequestKind::default() };
         match routes.route(kind, [sorted, missing], |key| key_slot(key), |key| *key == sorted) {
             Route::Serve => Ok(()),
-            _ => Err(format!("-{}", routes.error_text(Route::TryAgain, false).unwrap_or_default()).into()),
+            _ => Err(try_again(routes)),
         }
     }
 

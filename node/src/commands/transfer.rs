@@ -8,13 +8,13 @@ use super::streams::producers;
 use super::{Spec, text};
 use crate::config::key;
 use crate::data::{EventKind, Expiry, Hash, Typed, Value};
-use crate::engine::{Call, Flag};
+use crate::engine::{Call, Flag, Server};
 use crate::observe::Level;
 use crate::rdb::{
     dump as payload_of, dump_without_expiry, has_later_version, has_producers, lacking_type, restore_within,
     with_right_checksum,
 };
-use crate::resp::parse_i64;
+use crate::resp::{OwnedArgs, parse_i64};
 
 /// The commands of this family.
 pub(super) const SPECS: &[Spec] = &[
@@ -116,50 +116,101 @@ fn restore(call: &mut Call<'_>) {
             });
         }
     };
-    let has_producers = has_producers((&value).into());
-    if has_producers && producers::all_replicas_follow(call).is_err() {
+    if has_producers((&value).into()) && producers::all_replicas_follow(call).is_err() {
         return call.reply.error(producers::OTHER_REPLICA);
     }
-    let db = call.data.db();
     let expiry = match ttl {
         0 => Expiry::Never,
         ttl if absolute => Expiry::At(ttl),
         ttl => Expiry::At(now.saturating_add(ttl)),
     };
-    match expiry {
-        Expiry::At(when) if db.expires_at_once(when, now) => {
-            if db.delete_replaced(&args[1], now) {
-                db.note(EventKind::Generic, "del", &args[1]);
-                call.propagate_instead([b"DEL", &args[1]]);
-            }
-        }
-        _ => {
-            if has_producers {
-                producers::keep_from_other_servers(call);
-            }
-            let is_rewritten = propagate_for_all_servers(call, &value, expiry);
-            let db = call.data.db();
-            let is_new = !(replace && db.delete_replaced(&args[1], now));
-            db.set(&args[1], value, expiry, now);
-            db.set_used(&args[1], idle, freq, now);
-            db.note(EventKind::Generic, "restore", &args[1]);
-            if let Expiry::At(when) = expiry
-                && !absolute
-                && !is_rewritten
-            {
-                let mut when_text = itoa::Buffer::new();
-                let when = when_text.format(when).as_bytes();
-                let request =
-                    args.slice(0, 2).iter().chain([when]).chain(args.from(3).iter()).chain([&b"ABSTTL"[..]]);
-                call.propagate_instead(request);
-            }
-            call.with_cluster(|cluster, _| cluster.key_restored(key_slot(&args[1])));
-            if is_import {
-                return call.answer_import(&args[1], args[3].len(), is_new);
-            }
+    if let Some(is_new) = store(call, value, expiry, (replace, absolute)) {
+        call.data.db().set_used(&args[1], idle, freq, now);
+        call.with_cluster(|cluster, _| cluster.key_restored(key_slot(&args[1])));
+        if is_import {
+            return call.answer_import(&args[1], args[3].len(), is_new);
         }
     }
     call.reply.ok();
+}
+
+/// Stores the value of a RESTORE with these options. Returns whether its key is new, or `None` if it has expired.
+fn store(
+    call: &mut Call<'_>,
+    value: Value,
+    expiry: Expiry,
+    (replace, absolute): (bool, bool),
+) -> Option<bool> {
+    let (args, now, db) = (call.args, call.data.now_ms, call.data.db());
+    if matches!(expiry, Expiry::At(when) if db.expires_at_once(when, now)) {
+        if db.delete_replaced(&args[1], now) {
+            db.note(EventKind::Generic, "del", &args[1]);
+            call.propagate_instead([b"DEL", &args[1]]);
+        }
+        return None;
+    }
+    if has_producers((&value).into()) {
+        producers::keep_from_other_servers(call);
+    }
+    let is_rewritten = propagate_for_all_servers(call, &value, expiry);
+    let db = call.data.db();
+    let is_new = !(replace && db.delete_replaced(&args[1], now));
+    db.set(&args[1], value, expiry, now);
+    db.note(EventKind::Generic, "restore", &args[1]);
+    if let Expiry::At(when) = expiry
+        && !absolute
+        && !is_rewritten
+    {
+        let mut when_text = itoa::Buffer::new();
+        let when = when_text.format(when).as_bytes();
+        let request =
+            args.slice(0, 2).iter().chain([when]).chain(args.from(3).iter()).chain([&b"ABSTTL"[..]]);
+        call.propagate_instead(request);
+    }
+    Some(is_new)
+}
+
+/// A key that the call of a split has brought, and that this node can store.
+pub(crate) struct Moved<'a> {
+    key: &'a [u8],
+    payload: &'a [u8],
+    value: Value,
+    expiry: Option<i64>,
+}
+
+/// Decodes such a key, or returns the error with which RESTORE would refuse it.
+pub(crate) fn check_moved<'a>(
+    server: &Server<'_>,
+    key: &'a [u8],
+    payload: &'a [u8],
+    expiry: Option<i64>,
+    replaces: bool,
+) -> Result<Moved<'a>, Box<str>> {
+    let control = &*server.control;
+    if let Some(why) = server.refusal_of_moved_keys() {
+        return Err(why.into());
+    }
+    if !replaces && server.data.dbs[0].exists(key, server.data.now_ms) {
+        return Err("BUSYKEY Target key name already exists.".into());
+    }
+    let value = restore_within(payload, &server.data.encoding_limits, control.limits.max_memory);
+    match value.map_err(|e| format!("ERR {e}"))? {
+        value if has_producers((&value).into()) && !control.replicas_take_blocks() => {
+            Err(format!("ERR {}", producers::OTHER_REPLICA).into())
+        }
+        value => Ok(Moved { key, payload, value, expiry }),
+    }
+}
+
+/// Stores such keys. Replicas and files get a RESTORE for each.
+pub(crate) fn store_moved(server: &mut Server<'_>, keys: Vec<Moved<'_>>) {
+    let Some(command) = server.control.commands.find(b"restore") else { return };
+    let writes = keys.into_iter().map(|Moved { key, payload, value, expiry }| {
+        let when = expiry.map_or(0, |when| when.max(1)).to_string();
+        let request = OwnedArgs::new([b"RESTORE", key, when.as_bytes(), payload, b"REPLACE", b"ABSTTL"]);
+        (request, (value, expiry.map_or(Expiry::Never, Expiry::At)))
+    });
+    server.write_as(command, writes, |call, (value, expiry)| _ = store(call, value, expiry, (true, true)));
 }
 
 /// Propagates a restored value whose payload a replica of Redis or Valkey may not read. It gets a payload

@@ -6,6 +6,8 @@
 
 use std::collections::HashMap;
 
+use slotproof_model::{Slot, key_slot};
+
 use super::Keyspace;
 use super::stale::Stale;
 
@@ -51,6 +53,14 @@ impl Keyspace {
         let number = self.watched.last;
         self.watched.keys.insert(key.into(), Version { number, watchers: 1 });
         number
+    }
+
+    /// Lets all watched keys of a slot count as changed, also the missing ones.
+    pub(crate) fn touch_watched(&mut self, slot: Slot) {
+        for (_, version) in self.watched.keys.iter_mut().filter(|(key, _)| key_slot(key) == slot) {
+            self.watched.last += 1;
+            version.number = self.watched.last;
+        }
     }
 
     /// Notes that one client less watches a key.

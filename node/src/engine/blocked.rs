@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
 use std::time::Instant;
 
-use slotproof_model::Route;
 use slotproof_model::shard::commit::Impact;
+use slotproof_model::{NodeState, Route, key_slot};
 
 use super::dispatch::{finish_reply, note_end, note_impact};
 use super::held_parts::IN_DOUBT;
@@ -370,11 +370,40 @@ impl Server<'_> {
                 session.readonly,
                 wait.keys.iter().map(|key| &key[..]),
             );
+            let is_split = self.control.commit.gate.holds_output()
+                && wait.keys.first().is_some_and(|key| self.control.is_pinned(key_slot(key)));
+            if is_split && matches!(route, Route::Moved(..)) {
+                continue;
+            }
             // The client of a held slot goes on waiting until the hand-over is decided.
             let text = routes.error_text(route, session.is_at_main_port(&self.control.config));
             if let Some(text) = text.filter(|_| route != Route::TryAgain) {
                 self.unblock(client, Unblocked::Refused(&format!("-{text}")));
             }
+        }
+    }
+
+    /// Serves the clients that wait for keys which a split has brought, and redirects those whose keys another shard
+    /// may write now.
+    pub(crate) fn redirect_waiting_of_splits(&mut self, core: &NodeState) {
+        let Some(routes) = self.control.routes.clone() else { return };
+        for client in self.control.queues.places() {
+            let session = &self.control.clients[client];
+            let Some(Blocked { why: Waiting::Keys(wait), .. }) = &session.blocked else { continue };
+            let slot =
+                wait.keys.first().map(|key| key_slot(key)).filter(|slot| self.control.is_pinned(*slot));
+            let route = slot.and_then(|slot| {
+                let keys = Vec::from_iter(wait.keys.iter().cloned());
+                self.control.splits.table.route_blocked(core, &self.data.dbs[0], slot, &keys)
+            });
+            let is_at_main_port = session.is_at_main_port(&self.control.config);
+            if let Some(text) = route.and_then(|route| routes.error_text(route, is_at_main_port)) {
+                self.unblock(client, Unblocked::Refused(&format!("-{text}")));
+            }
+        }
+        if !self.control.queues.is_empty() {
+            self.serve_waiting();
+            self.hand_over();
         }
     }
 

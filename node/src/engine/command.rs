@@ -300,7 +300,10 @@ impl Command {
         ];
         let flags = flags.iter().filter(|(_, on)| *on).fold(0, |bits, (flag, _)| bits | *flag as u32);
         let flags = if full_name == "cluster|getkeysinslot" { flags | LISTS_SLOT } else { flags };
-        let changes_role = matches!(full_name, "cluster|failover" | "cluster|replicate" | "cluster|reset");
+        let changes_role = matches!(full_name, "cluster|failover" | "cluster|replicate" | "cluster|reset")
+            || ["cluster|addslots", "cluster|delslots", "cluster|flushslots"]
+                .iter()
+                .any(|it| full_name.starts_with(it));
         let flags = if changes_role { flags | CHANGES_ROLE } else { flags };
         let acts_outside = listed("admin") || matches!(full_name, "migrate" | "publish" | "spublish");
         let flags = if acts_outside { flags | ACTS_OUTSIDE } else { flags };
@@ -350,7 +353,7 @@ impl Command {
         self.flags & (Flag::IsSetSlot as u32 | Flag::IsMigrate as u32 | LISTS_SLOT | CHANGES_ROLE) != 0
     }
 
-    /// Whether it may give the node another role in the cluster, and so other slots.
+    /// Whether it may give the node another role in the cluster, or other slots without a move.
     pub(super) fn changes_role(&self) -> bool {
         self.flags & CHANGES_ROLE != 0
     }
@@ -359,6 +362,12 @@ impl Command {
     #[inline]
     pub(super) fn uses_data(&self) -> bool {
         self.flags & USES_DATA != 0
+    }
+
+    /// Whether its reply may wait for the commit point. That of SETSLOT does if a linearizable shard gets a slot.
+    #[inline]
+    pub(super) fn may_be_held(&self) -> bool {
+        self.flags & (USES_DATA | Flag::IsSetSlot as u32) != 0
     }
 
     /// Whether it may have an effect although it changes no data.

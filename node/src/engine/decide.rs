@@ -11,11 +11,14 @@ use std::borrow::Cow;
 use std::ops::ControlFlow::{self, Break, Continue};
 
 use slotproof_model::shard::commit::Reading;
+use slotproof_model::split::Answer;
 use slotproof_model::{Route, SLOTS, Slot, key_slot};
 
 use super::access::Origin;
 use super::refusals::{MISCONF, OOM};
-use super::request::{first_slot, migrated_slot, reads_now, route, runs_any, uses_any_slot, writes_now};
+use super::request::{
+    all_keys, first_slot, migrated_slot, reads_now, route, runs_any, uses_any_slot, writes_now,
+};
 use super::{Command, Control, Flag, Place, Reason, Server};
 use crate::resp::{Args, parse_i64};
 
@@ -87,6 +90,7 @@ fn check_all(
     check_pauses(server, client, command, args)?;
     check_shard(server, client, command, args)?;
     if command.moves_slot() || command.has(Flag::IsExec) {
+        check_splits(server, client, command, args)?;
         match step_of_move(server, client, command, args) {
             Ok(None) => {}
             Ok(Some(reason)) => return wait(reason),
@@ -156,7 +160,7 @@ fn check_rights(server: &mut Server<'_>, client: Place, command: &'static Comman
 /// Checks that this node serves the keys of the request.
 #[inline(always)]
 fn check_route(
-    server: &Server<'_>,
+    server: &mut Server<'_>,
     client: Place,
     command: &'static Command,
     args: Args<'_>,
@@ -166,19 +170,67 @@ fn check_route(
     if let Some(routes) = &server.control.routes
         && !session.repeats
         && (command.takes_keys() || command.has(Flag::IsExec))
-        && let route = route(routes, server.data, &server.control.replication, session, command, args)
-        && route != Route::Serve
-        && let Some(text) = routes.error_text(route, session.is_at_main_port(&server.control.config))
+        && let route = route(routes, server.data, server.control, session, command, args)
+        && (route != Route::Serve || server.control.splits.table.has_pins())
     {
-        let is_held = || first_slot(session, command, args).is_some_and(|slot| routes.holds(slot));
-        return match route {
-            Route::TryAgain if is_held() && is_late => retry(command, DELAYED),
-            Route::TryAgain if is_held() => wait(Reason::HeldSlot),
-            Route::Ask(..) => Break(Decision::Refuse(Some(command), Refusal::Ask(format!("-{text}")))),
-            _ => retry(command, format!("-{text}")),
-        };
+        return check_other_route(server, client, (command, args), route, is_late);
     }
     Continue(())
+}
+
+/// The rest of [`check_route`], for a request that the table of slots does not serve, or that may use a pinned slot.
+#[inline(never)]
+fn check_other_route(
+    server: &mut Server<'_>,
+    client: Place,
+    (command, args): (&'static Command, Args<'_>),
+    of_table: Route,
+    is_late: bool,
+) -> Check {
+    let slot = first_slot(&server.control.clients[client], command, args);
+    let is_routed = matches!(of_table, Route::Serve | Route::Moved(..) | Route::Ask(..) | Route::TryAgain);
+    let is_linearizable = server.control.commit.gate.holds_output();
+    let of_split = match slot.filter(|_| is_routed && is_linearizable && !command.has(Flag::IsShardPubSub)) {
+        Some(slot) if server.control.is_pinned(slot) => route_split(server, client, (command, args), slot),
+        // A new mark gets its pin in a moment.
+        Some(_) if of_table != Route::Serve && server.control.splits.is_due => Some(Answer::Wait),
+        _ => None,
+    };
+    let route = match of_split {
+        Some(Answer::Wait) if is_late => return retry(command, DELAYED),
+        Some(Answer::Wait) => return wait(Reason::Peer),
+        Some(Answer::Route(route)) => route,
+        None => of_table,
+    };
+    let (control, session) = (&*server.control, &server.control.clients[client]);
+    let Some(routes) = &control.routes else { return Continue(()) };
+    let Some(text) = routes.error_text(route, session.is_at_main_port(&control.config)) else {
+        return Continue(());
+    };
+    let is_held = slot.is_some_and(|slot| routes.holds(slot));
+    match route {
+        Route::TryAgain if is_held && is_late => retry(command, DELAYED),
+        Route::TryAgain if is_held => wait(Reason::HeldSlot),
+        Route::Ask(..) if !is_linearizable => {
+            Break(Decision::Refuse(Some(command), Refusal::Ask(format!("-{text}"))))
+        }
+        _ => retry(command, format!("-{text}")),
+    }
+}
+
+fn route_split(
+    server: &mut Server<'_>,
+    client: Place,
+    (command, args): (&Command, Args<'_>),
+    slot: Slot,
+) -> Option<Answer> {
+    let session = &server.control.clients[client];
+    // MIGRATE takes the keys that it finds here.
+    if command.has(Flag::IsMigrate) {
+        return Some(Answer::Route(Route::Serve));
+    }
+    let (keys, is_asking) = (all_keys(session, command, args), session.asking || command.has(Flag::Asking));
+    server.with_cluster(|cluster, server| cluster.route_split(server, client, (slot, &keys), is_asking))?
 }
 
 /// Checks that the states of the server and of the client allow the command. It evicts keys first.
@@ -190,7 +242,7 @@ fn check_service(server: &mut Server<'_>, client: Place, command: &'static Comma
     let repeats = session.repeats;
     // No key is evicted while a script runs.
     if server.control.scripts.run.is_none() {
-        let is_short = server.control.limits.max_memory != usize::MAX && !repeats && !server.make_room();
+        let is_short = !repeats && server.is_out_of_memory();
         server.control.scripts.is_short_of_memory = is_short;
         let queued = || match &server.control.clients[client].multi {
             Some(multi) if command.has(Flag::IsExec) => multi.needs_memory,
@@ -353,6 +405,19 @@ fn waits_for_stream(server: &Server<'_>, client: Place, command: &Command, args:
             || runs_any(session, command, args, |command, args| {
                 server.control.replication.awaits_successor() || server.meets_undeleted_key(command, args)
             }))
+}
+
+/// Checks that the splits of a linearizable shard are ready for a command with which an operator moves a slot.
+fn check_splits(server: &mut Server<'_>, client: Place, command: &'static Command, args: Args<'_>) -> Check {
+    let session = &server.control.clients[client];
+    if session.repeats || !runs_any(session, command, args, |command, _| command.moves_slot()) {
+        return Continue(());
+    }
+    match server.with_cluster(|cluster, server| cluster.split_step(server, client, command, args)) {
+        Some(Ok(Some(until_ms))) => wait(Reason::Split { until_ms }),
+        Some(Err(text)) => refuse(command, text.into_bytes()),
+        _ => Continue(()),
+    }
 }
 
 /// Returns what a command waits for with which an operator moves a slot or changes a role, or its error.

@@ -10,7 +10,7 @@ use super::transaction::enqueue;
 use super::{
     Blocked, Call, Close, Command, Flag, Place, ReplyMode, Server, Session, Waiting, monitor, slowlog,
 };
-use crate::resp::{Args, Reply};
+use crate::resp::{Args, OwnedArgs, Reply};
 
 /// Runs, postpones or refuses a request of a client. Returns false if it is postponed: the caller passes
 /// it again when the wait is over.
@@ -34,7 +34,7 @@ pub fn dispatch(server: &mut Server<'_>, client: Place, reply: &mut Reply, args:
                     command.has(Flag::Write) || command.has(Flag::MayPropagate) || command.has(Flag::IsExec);
                 session.outbox.answers_write |= may_write;
                 session.outbox.shows_data |= command.uses_data();
-                may_be_held = command.uses_data() && !session.is_peer();
+                may_be_held = command.may_be_held() && !session.is_peer();
                 may_be_held &= may_write || server.control.may_hold_reads();
                 let first = server.control.propagation.mark();
                 run(server, client, reply, command, args);
@@ -67,6 +67,7 @@ pub fn dispatch(server: &mut Server<'_>, client: Place, reply: &mut Reply, args:
     // ASKING holds for the next command, and for all of a transaction.
     session.asking &= keeps_asking || session.multi.is_some();
     session.has_told_slots = false;
+    session.split_wait = None;
     if !is_late {
         session.delay = Delay::default();
     }
@@ -178,6 +179,36 @@ pub(crate) fn run(
         }
         let event = if command.has(Flag::Fast) { "fast-command" } else { "command" };
         server.spike(event, begun);
+    }
+}
+
+impl Server<'_> {
+    /// Makes writes that no client has sent, each as a request of this command. `write` takes the place of its handler.
+    pub(crate) fn write_as<T>(
+        &mut self,
+        command: &'static Command,
+        writes: impl IntoIterator<Item = (OwnedArgs, T)>,
+        write: impl Fn(&mut Call<'_>, T),
+    ) {
+        let now = self.data.now_ms;
+        let client = self.control.clients.add(|id| Session::new(id, String::new(), String::new(), now, true));
+        let mut reply = self.control.clients[client].outbox.lend();
+        for (request, item) in writes {
+            let (args, before) = (request.args(), self.data.changes());
+            write(
+                &mut Call {
+                    args,
+                    command,
+                    data: self.data,
+                    reply: &mut reply,
+                    control: self.control,
+                    client,
+                },
+                item,
+            );
+            self.propagate_command(command, args, before);
+        }
+        self.control.clients.remove(client);
     }
 }
 

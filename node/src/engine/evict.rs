@@ -69,6 +69,12 @@ impl Server<'_> {
         self.evict_some() != Room::None
     }
 
+    /// Whether a write is refused for lack of memory. It evicts keys first.
+    #[inline]
+    pub(crate) fn is_out_of_memory(&mut self) -> bool {
+        self.control.limits.max_memory != usize::MAX && !self.make_room()
+    }
+
     /// Evicts keys for as long as one command may wait. Returns whether there are more to evict.
     pub(super) fn is_short_of_room(&mut self) -> bool {
         self.control.limits.max_memory != usize::MAX && self.evict_some() == Room::Later

@@ -72,6 +72,10 @@ impl Control {
             self.give_up_at_gate(u64::MAX, true, "I am not the master any more");
             self.views.tickets.clear();
         }
+        if is_deposed || self.commit.gate.holds_output() != gate.holds_output() {
+            self.splits.table.restart();
+            self.splits.batches.clear();
+        }
         self.commit.gate = gate;
         self.trace.gate(|| GateEvent::Duty { is_saved, is_deposed });
         self.aof.wake();
@@ -255,7 +259,7 @@ impl Server<'_> {
 
     /// Whether the gate may add to the stream. It must not tear a transaction, and a master that has stopped its
     /// writes for a successor adds nothing.
-    fn may_extend_stream(&self) -> bool {
+    pub(super) fn may_extend_stream(&self) -> bool {
         self.control.loading.is_none()
             && !self.control.replication.awaits_successor()
             && !self.is_within_request()
@@ -298,6 +302,9 @@ impl Server<'_> {
         }
         if control.views.is_urgent || !control.views.tickets.is_empty() || log.may_lack_writes {
             control.views.wake.notify_one();
+        }
+        if control.splits.batches.front().is_some_and(|(mark, _)| *mark <= control.commit.gate.passed().0) {
+            control.splits.wake.notify_one();
         }
         if !control.views.lease_requests.is_empty() && !control.stopping && self.may_extend_stream() {
             self.grant_leases();

@@ -5,9 +5,10 @@ use std::rc::Rc;
 use slotproof_model::migrate::SourceClaim;
 use slotproof_model::migration::JobInput;
 use slotproof_model::shard::confirmation::{self, ListedReplica, Subject, Verdict, Wait};
+use slotproof_model::split::{Answer, Key};
 use slotproof_model::{NodeId, RouteTable, Slot};
 
-use super::{Call, Control, Place, Server};
+use super::{Call, Command, Control, Place, Server};
 use crate::resp::Args;
 
 /// What the cluster node does for the engine. `Server::with_cluster` and `Call::with_cluster`
@@ -151,6 +152,36 @@ pub trait ClusterHook {
         false
     }
 
+    /// Decides over a client's request for keys of a pinned slot. Returns `None` if the table of slots decides.
+    fn route_split(
+        &self,
+        server: &mut Server<'_>,
+        client: Place,
+        keys: (Slot, &[Key]),
+        is_asking: bool,
+    ) -> Option<Answer> {
+        let _ = (server, client, keys, is_asking);
+        None
+    }
+
+    /// Returns until when a client's MIGRATE, EXEC or command about slots waits for the splits, or its error.
+    fn split_step(
+        &mut self,
+        server: &mut Server<'_>,
+        client: Place,
+        command: &Command,
+        args: Args<'_>,
+    ) -> Result<Option<i64>, String> {
+        let _ = (server, client, command, args);
+        Ok(None)
+    }
+
+    /// Whether this slot is pinned, and its keys reach this address only by the calls of a split.
+    fn needs_split(&self, control: &Control, slot: Slot, host: &str, port: u16) -> bool {
+        let _ = (control, slot, host, port);
+        false
+    }
+
     /// Whether MIGRATE, and a GETKEYSINSLOT that finds no key, wait for a replica in this slot.
     fn confirms_departures(&self, slot: Slot) -> bool {
         let _ = slot;
@@ -245,6 +276,11 @@ impl Server<'_> {
     pub(crate) fn publish_routes(&mut self, routes: RouteTable) {
         self.control.slot_loads.reset(|slot| !routes.serves_shard(slot));
         self.control.routes = Some(Rc::new(routes));
+        if self.control.commit.gate.holds_output() {
+            self.control.splits.table.note_new_routes();
+            self.control.splits.is_due = true;
+            self.control.splits.wake.notify_one();
+        }
         self.control.drop_foreign_shards();
         self.invalidate_foreign_slots();
         self.redirect_waiting();

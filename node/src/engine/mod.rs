@@ -46,6 +46,7 @@ mod settings;
 mod shutdown;
 mod slot_loads;
 mod slowlog;
+mod splits;
 mod standstill;
 mod stream;
 mod sweep;
@@ -112,9 +113,10 @@ pub(crate) use scripts::{RestorePolicy, Script};
 pub(crate) use session::{Close, Inflow, PongNumber, ReplyMode, Transaction, Watch, is_localhost};
 pub use session::{Handshake, Session};
 pub(crate) use shutdown::{ClusterShutdown, ShutdownRules};
+pub(crate) use splits::{CoreKeys, SPLITS_CAPABILITY, parse_records, records_bytes, records_request};
 pub(crate) use sweep::sweep;
 pub(crate) use tracking::{Tracker, TrackingMode};
-pub(crate) use waiting::{Awaited, Blocked, FileWait, Reason, Serve, Waiting};
+pub(crate) use waiting::{Awaited, Blocked, FileWait, Reason, Serve, SplitWait, Waiting};
 
 /// The version of Redis whose behaviour this server has. Clients choose features by it.
 pub(crate) const REDIS_VERSION: &str = "7.0.15";
@@ -195,6 +197,7 @@ pub struct Control {
     standstill: Standstill,
     pub(crate) commit: Commit,
     pub(crate) views: gate::ViewWork,
+    pub(crate) splits: splits::SplitWork,
     /// 40 random hexadecimal digits, new at each start.
     pub(crate) run_id: String,
     /// The replicas of this server, and its master.
@@ -304,6 +307,7 @@ impl Engine {
             standstill: Standstill::default(),
             commit: Commit::default(),
             views: gate::ViewWork::default(),
+            splits: splits::SplitWork::default(),
             run_id: random_hex(),
             replication: Replication::default(),
             dumps: 0,

@@ -19,6 +19,8 @@ use crate::resp::{Args, OwnedArgs, parse_i64, write_request};
 /// How the text of a PING begins that carries a notice, and one that deletes the keys of a slot.
 const NOTICE: &[u8] = b"slotproof-job ";
 const SLOT_LEFT: &[u8] = b"slotproof-drop ";
+/// How that of a PING begins that carries the records of split slots.
+pub(super) const SPLIT_RECORDS: &[u8] = b"slotproof-split ";
 
 /// The requests around a *group*: writes of a hand-over that the target executes at once, so that no
 /// file has only a part of a transaction. Earlier releases ignore CAPA, and would refuse MULTI.
@@ -176,7 +178,9 @@ pub(crate) fn notice_request(notice: &Notice) -> OwnedArgs {
 /// Whether a request is a PING that counts as a write, because files keep it.
 pub(crate) fn is_write_of_job(request: Args<'_>) -> bool {
     let notice = ping_text(request).and_then(|text| parse_notice(text.strip_prefix(NOTICE)?));
-    notice.is_some_and(|notice| notice.is_for_files()) || slot_that_left(request).is_some()
+    notice.is_some_and(|notice| notice.is_for_files())
+        || slot_that_left(request).is_some()
+        || ping_text(request).is_some_and(|text| text.starts_with(SPLIT_RECORDS))
 }
 
 /// Returns the slot whose keys this request of a master or of a file deletes.

@@ -54,7 +54,7 @@ pub struct Outbox {
     /// Whether a command that may write has run since the output was last empty.
     pub(super) answers_write: bool,
     /// Whether the lent stream has output that may show data.
-    pub(super) shows_data: bool,
+    pub(crate) shows_data: bool,
     /// Where such output begins that has no requirement yet. It is not sent before it has one.
     unjudged: Option<u64>,
     /// How many bytes have been sent.

@@ -56,10 +56,12 @@ impl Server<'_> {
         let until_ms = match reason {
             Reason::Pause { until_ms } | Reason::Migrate { until_ms } => within_delay(until_ms),
             Reason::Stream => within_delay(soon),
+            // A question may have come too early for its answer.
+            Reason::Peer => within_delay(now.saturating_add_unsigned(CRON_MS / 4)),
             Reason::HeldSlot | Reason::StoppedWrites => self.note_delay(client),
             // The answers of other nodes have their own limits.
             Reason::Lease | Reason::Epochs => Some(soon),
-            Reason::Replica { until_ms, .. } => Some(until_ms.min(soon)),
+            Reason::Replica { until_ms, .. } | Reason::Split { until_ms } => Some(until_ms.min(soon)),
             Reason::Imports => Some(self.end_of_wait(Subject::Import, 0)),
             Reason::Room => Some(now + IMPORT_RETRY_MS),
         };
@@ -80,6 +82,11 @@ impl Server<'_> {
     /// Wakes the clients of all postponed requests.
     pub(crate) fn wake_postponed(&self) {
         self.wake_postponed_for(|_| true);
+    }
+
+    /// Wakes the clients whose requests wait for the splits.
+    pub(crate) fn wake_split_waits(&self) {
+        self.wake_postponed_for(|reason| matches!(reason, Reason::Peer | Reason::Split { .. }));
     }
 
     /// Wakes the clients whose requests are postponed for a reason that has ended.

@@ -115,4 +115,18 @@ impl Server<'_> {
         let needs_link = |command: &Command| !command.has(Flag::Stale);
         (control.is_stale() && (needs_link(command) || queued(&needs_link))).then_some(MASTERDOWN)
     }
+
+    /// Returns why this master takes no keys from the call of a split, as an error with its code.
+    pub(crate) fn refusal_of_moved_keys(&self) -> Option<&'static str> {
+        let control = &*self.control;
+        match () {
+            () if !control.knows_blocks() => Some("ERR unknown command 'RESTORE'"),
+            () if control.aof.failure().is_some() => Some("MISCONF Errors writing to the AOF file"),
+            () if control.fails_to_save() => Some(&MISCONF[1..]),
+            () if control.least_replicas().refuses(control.good_replicas(self.data.now_ms)) => {
+                Some("NOREPLICAS Not enough good replicas to write.")
+            }
+            () => None,
+        }
+    }
 }

@@ -2,16 +2,15 @@
 
 use slotproof_model::{RequestKind, Route, RouteTable, Slot, key_slot};
 
-use super::{Command, Data, Flag, Session};
+use super::{Command, Control, Data, Flag, Session};
 use crate::resp::Args;
-use crate::shard::Replication;
 
 /// Returns which node serves the request.
 #[inline]
 pub(super) fn route(
     routes: &RouteTable,
     data: &Data,
-    replication: &Replication,
+    control: &Control,
     session: &Session,
     command: &'static Command,
     args: Args<'_>,
@@ -23,8 +22,10 @@ pub(super) fn route(
         shard_pubsub: command.has(Flag::IsShardPubSub),
         asking: session.asking || command.has(Flag::Asking),
         readonly: session.readonly
-            && first_slot(session, command, args)
-                .is_none_or(|slot| routes.may_read_copy(slot, replication.copied(!db.is_empty()))),
+            && first_slot(session, command, args).is_none_or(|slot| {
+                routes.may_read_copy(slot, control.replication.copied(!db.is_empty()))
+                    && !control.is_pinned(slot)
+            }),
     };
     let slot_of = |key: &&[u8]| crate::data::slot_of(key);
     let exists = |key: &&[u8]| db.exists(key, now);
@@ -52,6 +53,17 @@ pub(super) fn first_slot(session: &Session, command: &Command, args: Args<'_>) -
         _ => command.keys(args).next(),
     };
     first.map(key_slot)
+}
+
+/// Returns the keys of a request, or of its transaction.
+pub(super) fn all_keys(session: &Session, command: &Command, args: Args<'_>) -> Vec<Box<[u8]>> {
+    match &session.multi {
+        Some(multi) if command.has(Flag::IsExec) => {
+            let queued = multi.queue.iter().filter(|(command, _)| !command.has(Flag::IsShardPubSub));
+            queued.flat_map(|(command, args)| command.keys(args.args())).map(Into::into).collect()
+        }
+        _ => command.keys(args).map(Into::into).collect(),
+    }
 }
 
 /// Whether a command may write or propagate something. One that is only queued changes nothing yet.

@@ -202,6 +202,10 @@ pub struct Session {
     pub(crate) node: Option<slotproof_model::NodeId>,
     /// Whether it has said with REPLCONF that it reads blocks of keys.
     pub(crate) reads_blocks: bool,
+    /// Whether it has said that it keeps the records of split slots, as a replica.
+    pub(crate) reads_splits: bool,
+    /// What its postponed request remembers of a split.
+    pub(crate) split_wait: Option<Box<super::SplitWait>>,
     /// Present if it is a replica, or takes a dump.
     pub(crate) replica: Option<Box<Replica>>,
     /// Present if it is the source of an import.
@@ -287,6 +291,8 @@ impl Session {
             dialect: crate::rdb::Dialect::default(),
             node: None,
             reads_blocks: false,
+            reads_splits: false,
+            split_wait: None,
             replica: None,
             inflow: None,
             last_write: Some(0),

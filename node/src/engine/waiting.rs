@@ -3,6 +3,8 @@
 
 use std::collections::BTreeSet;
 
+use slotproof_model::split::Transfer;
+
 use super::{Call, Command};
 use crate::data::ValueRef;
 use crate::resp::OwnedArgs;
@@ -68,6 +70,10 @@ pub(crate) enum Reason {
     Lease,
     /// The node has asked other masters for their epochs, or waits for a view.
     Epochs,
+    /// The request waits for the other shard of a split slot.
+    Peer,
+    /// The request is a MIGRATE or a command about slots, and waits for a call or a commit of the splits.
+    Split { until_ms: i64 },
     /// The request is a MIGRATE, and no replica has confirmed the keys that this node has imported.
     Imports,
     /// The request is a step of a move, and no replica has the stream up to this offset.
@@ -80,8 +86,21 @@ impl Reason {
     /// Whether the wait belongs to a transfer between nodes. The limit of a linearizable shard does not
     /// shorten it, and neither does a client that stops sending.
     pub(super) fn is_transfer(self) -> bool {
-        matches!(self, Self::Imports | Self::Replica { .. } | Self::Room)
+        matches!(self, Self::Imports | Self::Replica { .. } | Self::Room | Self::Split { .. })
     }
+}
+
+/// What a request remembers that is postponed for the splits. Times are Unix times in milliseconds.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct SplitWait {
+    /// Since when it has waited without progress.
+    pub(crate) since_ms: i64,
+    /// When its last message has left, and whether the guest has answered.
+    pub(crate) asked_ms: Option<i64>,
+    pub(crate) is_answered: bool,
+    /// What its MIGRATE has done, and which linearizable shard has its target, once that is known.
+    pub(crate) transfer: Transfer,
+    pub(crate) target: Option<Option<u64>>,
 }
 
 /// A type of value that clients can wait for.

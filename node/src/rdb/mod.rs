@@ -38,6 +38,8 @@ pub const RDB_VERSION: u16 = 10;
 
 /// The field of a file that names an open import of slots, with the words of its ESTABLISH.
 pub(crate) const IMPORT_FIELD: &str = "slotproof-import";
+/// The field of a file that has the records of split slots.
+pub(crate) const SPLITS_FIELD: &str = "slotproof-splits";
 /// The field of a full copy that has the slots of the master, as it reports them in its stream.
 pub(crate) const SLOTS_FIELD: &str = "slotproof-slots";
 

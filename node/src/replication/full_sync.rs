@@ -278,6 +278,7 @@ pub(super) async fn receive_dump(
     if let Some(slots) = load.slots.filter(|_| server.control.link().is_some()) {
         server.with_cluster(|cluster, server| cluster.handle_master_slots(server, &slots));
     }
+    server.control.load_records(load.records.as_ref());
     server.take_over(&mut hidden, id, position, load.imports);
     if let Some(file) = collected {
         server.keep_received_file(file);

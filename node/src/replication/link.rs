@@ -21,7 +21,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use super::Repeater;
 use super::full_sync::receive_dump;
 use crate::config::key;
-use crate::engine::{BLOCKS_CAPABILITY, Close, Server, Shared, with_server};
+use crate::engine::{BLOCKS_CAPABILITY, Close, SPLITS_CAPABILITY, Server, Shared, with_server};
 use crate::net::{Client, Dialer, Login, is_timeout, line, probe};
 use crate::observe::{Log, unix_micros};
 use crate::resp::parse_i64;
@@ -322,6 +322,7 @@ async fn shake_hands(
     if shared.borrow().control.knows_blocks() {
         abilities.extend([b"capa", BLOCKS_CAPABILITY.as_bytes()]);
     }
+    abilities.extend(me.iter().flat_map(|_| [b"capa", SPLITS_CAPABILITY.as_bytes()]));
     // Valkey sends hashes with expiring fields only to a replica of version 9 or later.
     let version = [&b"REPLCONF"[..], b"version", crate::VALKEY_VERSION.as_bytes()];
     for request in [&port[..], &ip, &abilities, &version] {

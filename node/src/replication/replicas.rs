@@ -130,7 +130,10 @@ impl Server<'_> {
         if offset > replica.acknowledged || offset >= end {
             replica.advanced_ms = now;
         }
-        let confirmation = session.node.zip(report.confirmation).filter(|_| replica.is_online());
+        // An earlier release skips the records of split slots, so it can be no member once there are any.
+        let counts =
+            replica.is_online() && (session.reads_splits || !self.control.splits.table.has_records());
+        let confirmation = session.node.zip(report.confirmation).filter(|_| counts);
         let lease_ms = report.lease_ms;
         (replica.report, replica.durable) = (report, durable);
         self.control.moves.wake_jobs();

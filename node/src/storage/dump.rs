@@ -7,11 +7,11 @@ use slotproof_model::shard::{FilePlace, Origin};
 use tokio::sync::Notify;
 
 use crate::config::key;
-use crate::engine::{REDIS_VERSION, Server, notice_request, notice_text};
+use crate::engine::{REDIS_VERSION, Server, notice_request, notice_text, records_bytes, records_request};
 use crate::observe::unix_micros;
 use crate::persistence::dump::Form;
 use crate::persistence::{Dump, Requests, version};
-use crate::rdb::{Dialect, IMPORT_FIELD, RdbFile};
+use crate::rdb::{Dialect, IMPORT_FIELD, RdbFile, SPLITS_FIELD};
 
 impl Server<'_> {
     /// Begins a dump of the current data. `fields` are added to the usual fields of an RDB file.
@@ -50,13 +50,16 @@ impl Server<'_> {
         file.field("used-mem", control.used_memory().to_string().as_bytes());
         let mut names = position.iter().map(|(name, _)| *name).chain(fields.iter().map(|(name, _)| *name));
         let covered = control.saves.journals.covered.as_ref();
-        if names.any(version::covers_field) || !control.moves.imports.is_empty() || covered.is_some() {
+        let records = control.splits.table.records();
+        let has_moves = !control.moves.imports.is_empty() || covered.is_some() || records.is_some();
+        if names.any(version::covers_field) || has_moves {
             file.field(version::FIELD, version::VERSION.to_string().as_bytes());
         }
         position.iter().for_each(|(name, value)| file.field(name, value));
         fields.iter().for_each(|(name, value)| file.field(name, value));
         control.moves.imports.iter().for_each(|notice| file.field(IMPORT_FIELD, &notice_text(notice)));
         covered.iter().for_each(|covered| file.field(Covered::FIELD, covered.text().as_bytes()));
+        records.iter().for_each(|records| file.field(SPLITS_FIELD, &records_bytes(records)));
         self.start_snapshots(Form::Rdb(file), wake)
     }
 
@@ -65,6 +68,7 @@ impl Server<'_> {
         let stamps = self.control.config.yes(key::AOF_TIMESTAMP_ENABLED);
         let mut file = Requests::new(stamps.then_some(self.data.now_ms / 1000));
         self.control.moves.imports.iter().for_each(|notice| file.request(notice_request(notice).args()));
+        self.control.splits.table.records().iter().for_each(|it| file.request(records_request(it).args()));
         self.start_snapshots(Form::Requests(file), Arc::default())
     }
 

@@ -62,6 +62,10 @@ pub(crate) async fn load_rdb(
         let mut engine = shared.borrow_mut();
         engine.control.log.notice(&load.summary());
         load.imports.iter().for_each(|notice| engine.server().note_loaded_notice(notice.clone()));
+        // DEBUG RELOAD keeps the records, on which peers rely.
+        if engine.control.cluster.as_ref().is_none_or(|cluster| !cluster.has_joined()) {
+            engine.control.load_records(load.records.as_ref());
+        }
     }
     Ok(load)
 }

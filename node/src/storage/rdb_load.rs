@@ -13,11 +13,11 @@ use slotproof_model::shard::{Event, FilePlace, Origin, Start};
 use crate::config::key;
 use crate::data::containers::record::Content;
 use crate::data::{HashedKey, NewKey, Overdue, has_expired};
-use crate::engine::{Server, parse_notice};
+use crate::engine::{Server, parse_notice, parse_records};
 use crate::observe::{Level, unix_micros};
 use crate::persistence::scheduling::Yielding;
 use crate::persistence::{Loaded, StreamPosition, version};
-use crate::rdb::{BadFile, IMPORT_FIELD, Item, RdbReader, SLOTS_FIELD};
+use crate::rdb::{BadFile, IMPORT_FIELD, Item, RdbReader, SLOTS_FIELD, SPLITS_FIELD};
 
 /// How a file is loaded.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -63,6 +63,8 @@ pub struct RdbLoad {
     pub(crate) imports: Vec<Notice>,
     /// The slots of the master that has given this full copy.
     pub(crate) slots: Option<Vec<u8>>,
+    /// The records of split slots.
+    pub(crate) records: Option<slotproof_model::split::Records>,
     covered: Option<Covered>,
     yielding: Option<Yielding>,
 }
@@ -84,6 +86,7 @@ impl RdbLoad {
             start: None,
             imports: Vec::new(),
             slots: None,
+            records: None,
             covered: None,
             yielding: None,
         }
@@ -130,6 +133,10 @@ impl RdbLoad {
             match item {
                 Item::Field { name, value } if *name == *version::FIELD.as_bytes() => {
                     version::check(&value).map_err(|later| BadFile { offset, why: later.to_string() })?;
+                }
+                Item::Field { name, value } if *name == *SPLITS_FIELD.as_bytes() => {
+                    self.records =
+                        Some(parse_records(&value).map_err(|why| BadFile { offset, why: why.into() })?);
                 }
                 Item::Field { name, value } => self.field(server, &name, &value),
                 Item::End => {

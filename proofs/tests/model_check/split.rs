@@ -1,6 +1,6 @@
 //! The README's lost write: an operator aborts a move while a client follows an ASK. It happens under the
 //! rules of Redis. It cannot happen in a split, where the operator sends any slot commands in any order.
-//! `docs/design/split.md` has the rules, which the node does not run yet.
+//! `docs/design/split.md` has the rules.
 
 use stateright::{Checker, Model};
 

@@ -3,6 +3,7 @@
 //! the real rules, and find each seeded fault.
 
 mod commands;
+mod pins;
 mod proof;
 mod rest;
 mod state;
@@ -34,6 +35,12 @@ const STRANGERS: World = World { start: Start::Strangers, steers: Steers::Claims
 
 /// Each world with its number of states. `model_check::split` explores `COMMANDS`.
 const QUICK: [(World, usize); 3] = [(CALLS, 4_582), (FOUNDERS, 5_787), (STRAY, 30)];
+const AFTER_TAKEOVER: [(World, usize); 4] = [
+    (World { start: Start::TakenOver, ..CALLS }, 5_564),
+    (World { start: Start::TakenOver, ..FOUNDERS }, 6_302),
+    (World { start: Start::TakenOver, rests: false, ..THREE }, 4_086),
+    (World { start: Start::TakenOver, steers: Steers::Claims, rests: false, ..THREE }, 12_744),
+];
 const SLOW: [(World, usize); 8] = [
     (LOSS, 5_905),
     (World { keys: 2, ..CALLS }, 47_450),
@@ -44,7 +51,8 @@ const SLOW: [(World, usize); 8] = [
     (THREE_LOSS, 28_456),
     (STRANGERS, 26_884),
 ];
-const LONG: [(World, usize); 3] = [
+const LONG: [(World, usize); 4] = [
+    (World { start: Start::TakenOver, late: 1, rests: false, ..THREE }, 468_120),
     (World { keys: 2, late: 2, rests: false, ..CALLS }, 1_408_504),
     (World { shards: 3, ..FOUNDERS }, 1_130_424),
     (World { shards: 3, ..LOSS }, 1_402_155),
@@ -71,13 +79,26 @@ fn small_worlds_hold() {
 }
 
 #[test]
+fn fix_gathers_the_keys_after_a_takeover_has_undone_steps() {
+    let checker = World { start: Start::Confused, keys: 2, ..CALLS }.checker().spawn_bfs().join();
+    checker.assert_no_discovery(FIXED);
+    assert_eq!(checker.unique_state_count(), 1_813);
+}
+
+#[test]
 #[ignore = "slow"]
+fn the_rules_for_a_takeover_do_no_harm_if_it_has_lost_nothing() {
+    hold(&AFTER_TAKEOVER);
+}
+
+#[test]
+#[ignore = "long: 70 s"]
 fn two_keys_three_shards_and_a_loss_hold() {
     hold(&SLOW);
 }
 
 #[test]
-#[ignore = "long: 200 s"]
+#[ignore = "long: 220 s"]
 fn the_largest_worlds_hold() {
     hold(&LONG);
 }

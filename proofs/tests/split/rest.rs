@@ -5,7 +5,7 @@ use slotproof_model::split::{Migration, Record, Request, Role, Route};
 
 use super::commands::Command;
 use super::state::{EMPTY, MAX_SHARDS, Message, Packet, Phase, Shard, State, Steering};
-use super::world::World;
+use super::world::{Start, World};
 
 /// More rounds of messages, redirections or tries of a MIGRATE count as endless.
 const MAX_ROUNDS: usize = 12;
@@ -152,6 +152,10 @@ impl Cluster<'_> {
         for me in self.state.names() {
             let shard = self.state.edit(me);
             shard.split.advance(&shard.host);
+            if let Some(peer) = shard.split.record().peer().filter(|_| shard.host.was_taken_over) {
+                let packet = shard.packet(me, peer, Message::Question(Vec::new()));
+                exchange(&mut self.state, &packet);
+            }
         }
         deliver(&mut self.state)
     }
@@ -205,14 +209,19 @@ impl Cluster<'_> {
 /// The steps of `redis-cli --cluster fix`.
 impl Cluster<'_> {
     fn fix(mut self) -> Option<()> {
-        if self.state.names().any(|me| self.is_migrating(me) || self.is_importing(me)) {
-            self.fix_open_slot()?;
+        let keys: usize = self.state.living().map(|(_, shard)| shard.keys().len()).sum();
+        // A second home shows itself only when the slot has an owner.
+        for _ in 0..=u8::from(self.world.start == Start::Confused) {
+            if self.state.names().any(|me| self.is_migrating(me) || self.is_importing(me)) {
+                self.fix_open_slot()?;
+            }
+            if self.owner().is_none() {
+                self.assign(self.fullest())?;
+            }
+            self.gossip()?;
         }
-        if self.owner().is_none() {
-            self.assign(self.fullest())?;
-        }
-        self.gossip()?;
         let owner = self.owner()?;
+        (self.world.start != Start::Confused || self.shard(owner).keys().len() == keys).then_some(())?;
         let is_closed = |(me, shard): (usize, &Shard)| {
             let role = (me == owner).then_some(Role::Sole);
             shard.role() == role

@@ -29,6 +29,7 @@ pub(crate) struct Host {
     pub(crate) values: Values,
     pub(crate) peers: Arc<[usize]>,
     pub(crate) has_room: bool,
+    pub(crate) was_taken_over: bool,
 }
 
 impl split::Shard<usize, usize> for Host {
@@ -46,6 +47,10 @@ impl split::Shard<usize, usize> for Host {
 
     fn peers(&self) -> &[usize] {
         &self.peers
+    }
+
+    fn may_have_lost_steps(&self) -> bool {
+        self.was_taken_over
     }
 }
 

@@ -43,6 +43,10 @@ pub(crate) enum Start {
     Stray,
     /// The first shard is the owner. The other two do not know each other yet.
     Strangers,
+    /// The first shard is the owner. An earlier TAKEOVER has lost nothing.
+    TakenOver,
+    /// A TAKEOVER has undone committed steps, so each of two shards has any role. Only the repair follows.
+    Confused,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -129,6 +133,10 @@ impl World {
         }
         for &peer in shard.host.peers.iter() {
             let packet = Packet { from: peer, to: me, message: Message::WantHome, values: EMPTY };
+            if shard.host.was_taken_over {
+                let packet = Packet { message: Message::Question(Vec::new()), ..packet.clone() };
+                steps.push(Step::Gets { packet, has_room: true });
+            }
             steps.push(Step::Gets { packet, has_room: true });
             steps.extend(self.batches().iter().map(|keys| Step::Migrates { to: peer, keys }));
             if self.steers == Steers::Commands {
@@ -205,6 +213,28 @@ impl World {
         after
     }
 
+    /// Returns each pair of roles. Each shard with a role may have a key of its own, and no read is judged.
+    fn confusions(&self, state: &State) -> Vec<State> {
+        let mut all = vec![State { truth: [None; _], phase: Phase::Rest, ..state.clone() }];
+        for (me, peer) in [(0, 1), (1, 0)] {
+            let roles = [Role::Sole, Role::Home(peer), Role::Guest(peer)];
+            let parts =
+                roles.into_iter().flat_map(|role| [Value::Absent, Value::Latest].map(|it| (Some(role), it)));
+            let parts = Vec::from_iter(parts.chain([(None, Value::Absent)]));
+            let with = |state: &State, (role, value): (Option<Role<usize>>, Value)| {
+                let mut after = state.clone();
+                let shard = after.edit(me);
+                shard.split =
+                    self.shell(me).start(Record { role, ..Record::default() }, shard.split.steering());
+                shard.host.values = EMPTY;
+                shard.host.values[me] = value;
+                after
+            };
+            all = all.iter().flat_map(|state| parts.iter().map(|part| with(state, *part))).collect();
+        }
+        all
+    }
+
     fn reads_are_right(&self, state: &State) -> bool {
         state.living().all(|(_, shard)| {
             let served = self.batches().iter().filter(|keys| shard.serves(keys));
@@ -235,12 +265,19 @@ impl Model for World {
             }
             let knows =
                 |peer: &usize| *peer != me && (self.start != Start::Strangers || me == 0 || *peer == 0);
-            let host = Host { values, peers: (0..self.shards).filter(knows).collect(), has_room: true };
+            let was_taken_over = matches!(self.start, Start::TakenOver | Start::Confused);
+            let host = Host {
+                values,
+                peers: (0..self.shards).filter(knows).collect(),
+                has_room: true,
+                was_taken_over,
+            };
             let record = Record { role: is_owner.then_some(Role::Sole), ..Record::default() };
             Arc::new(Shard { split: self.shell(me).start(record, steering), host })
         };
         let shards = std::array::from_fn(|me| (me < self.shards).then(|| shard(me)));
-        vec![State { shards, truth: data.map(Some), late: Vec::new(), phase: Phase::Faults }]
+        let state = State { shards, truth: data.map(Some), late: Vec::new(), phase: Phase::Faults };
+        if self.start == Start::Confused { self.confusions(&state) } else { vec![state] }
     }
 
     fn actions(&self, state: &State, actions: &mut Vec<Action>) {

@@ -66,7 +66,7 @@ impl LastSlot {
             (self.marked_at, &Vec::from_iter(survey.masters().map(|it| it.id))[..])
         {
             let request = ["CLUSTER", "SETSLOT", &self.slot.to_string(), "IMPORTING", &source.to_string()];
-            // A linearizable shard refuses SETSLOT.
+            // A linearizable shard refuses it until it has heard the view of the source.
             self.marked_at = survey.peer(at)?.command(&request).is_ok().then_some(*at);
         }
         Ok(())

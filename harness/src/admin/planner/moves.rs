@@ -104,9 +104,13 @@ impl<'a> Moves<'a> {
                 }
                 _ => None,
             };
+            let instead = match ordinary {
+                None => ". The nodes themselves keep their guarantee under `redis-cli --cluster reshard`",
+                Some(_) => "",
+            };
             if let Some(why) = why {
                 return Err(failed(format!(
-                    "the slots of a linearizable shard move only by hand-over, and {why}"
+                    "this tool plans and moves the slots of a linearizable shard only by hand-over, and {why}{instead}"
                 )));
             }
             wanted = Strategy::Atomic;

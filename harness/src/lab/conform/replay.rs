@@ -564,7 +564,14 @@ impl Keyspace for Recorded<'_> {
     fn total_keys(&self) -> u64 {
         self.next("all keys", |a| match a {
             Answer::Total(n) => Some(n),
-            Answer::InSlot(..) => None,
+            Answer::InSlot(..) | Answer::Pin(..) => None,
         })
+    }
+
+    fn pin(&self, slot: Slot) -> Option<slotproof_model::Pin> {
+        let mut next = self.next.borrow_mut();
+        let &Answer::Pin(asked, pin) = self.answers.get(next.at)? else { return None };
+        next.at += usize::from(asked == slot);
+        (asked == slot).then_some(pin)
     }
 }

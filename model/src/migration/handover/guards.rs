@@ -157,6 +157,13 @@ impl NodeState {
         open.any(|record| record.terms.slots.iter().any(|slot| slots.contains(slot)))
     }
 
+    /// Whether a job or a hand-over may still change the owner or the keys of a slot.
+    pub(crate) fn is_moved_by_job(&self, slot: Slot) -> bool {
+        self.jobs().iter().any(|job| job.slots.contains(slot))
+            || self.jobs.to_trim.contains(&slot)
+            || self.handovers().iter().any(|record| record.is_open() && record.terms.slots.contains(slot))
+    }
+
     /// Refuses the commands that would change my slots or my role, or erase a vote, while a hand-over is
     /// being decided.
     pub(crate) fn handovers_allow(&self, command: &Command) -> Result<(), Refusal> {

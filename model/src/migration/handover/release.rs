@@ -269,7 +269,9 @@ impl NodeState {
                 || self.handovers().iter().any(|it| is_import(it) && it.terms.slots.contains(slot))
         };
         for slot in self.foreign_slots(slots) {
-            if cx.keys.keys_in_slot(slot) > 0 && !dropped.contains(&slot) && !is_awaited(slot) {
+            let is_old =
+                cx.keys.keys_in_slot(slot) > 0 && !is_awaited(slot) && !self.is_pinned(slot, cx.keys);
+            if is_old && !dropped.contains(&slot) {
                 cx.out.push(Effect::DropKeys(slot));
             }
         }

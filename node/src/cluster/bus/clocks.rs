@@ -1,11 +1,11 @@
 //! Time stamps about other nodes, by name. The core does not contain them, but it says when one has
 //! to change.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 pub(crate) use slotproof_model::pace::Millis;
 use slotproof_model::pace::PeerClock;
-use slotproof_model::{NodeId, Stamps};
+use slotproof_model::{NodeId, Slot, Stamps};
 
 /// The stamps of all peers.
 #[derive(Debug, Default)]
@@ -27,6 +27,8 @@ impl Clocks {
 pub(crate) struct Shown<'a> {
     pub(crate) clocks: &'a Clocks,
     pub(crate) connected: &'a dyn Fn(&NodeId) -> bool,
+    /// The slots that are split without a mark.
+    pub(crate) imports: BTreeMap<Slot, NodeId>,
 }
 
 impl Stamps for Shown<'_> {
@@ -40,5 +42,9 @@ impl Stamps for Shown<'_> {
 
     fn connected(&self, id: &NodeId) -> bool {
         (self.connected)(id)
+    }
+
+    fn unmarked_imports(&self) -> BTreeMap<Slot, NodeId> {
+        self.imports.clone()
     }
 }

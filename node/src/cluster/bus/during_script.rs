@@ -5,7 +5,7 @@
 //!
 //! **No message changes the data or the replication stream in the middle of a script.** Such a
 //! message waits on its connection, together with those behind it. To the protocol this is a slow
-//! connection. A call about a hand-over or a view is dropped instead, because its sender repeats it.
+//! connection. A call about a hand-over, a view or a split is dropped instead, because its sender repeats it.
 
 use std::rc::Rc;
 
@@ -142,7 +142,7 @@ impl Cluster {
         let input = Input::Receive { link, message: Box::new(message), receipt, dice: self.roll() };
         let mut out = Effects::new();
         let mut core = self.core.clone();
-        core.step(&self.config, input, &server.data.dbs[0], &mut out);
+        core.step(&self.config, input, &server.core_keys(), &mut out);
         out.0.iter().map(Disturbance::of).max().unwrap_or(Disturbance::None)
     }
 }

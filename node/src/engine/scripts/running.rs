@@ -3,6 +3,7 @@
 //! The commands of a script run in the name of its client, like those of a transaction, and with
 //! the same effects on replicas and on the append-only file.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use slotproof_model::{Route, Slot, key_slot};
@@ -33,6 +34,8 @@ pub(crate) struct Run {
     has_written: bool,
     /// The slot of its keys on a cluster node, if it has declared what it does.
     slot: Option<Slot>,
+    /// The keys that it has declared, if their slot is pinned. They were routed before it began.
+    routed: BTreeSet<Box<[u8]>>,
     begun: Instant,
     /// When other clients are served next. Absent until it takes too long.
     next_turn: Option<Instant>,
@@ -86,7 +89,7 @@ impl Call<'_> {
         let (client, args) = (self.client, self.args);
         let has_slot = keys > 0 && script.flags.is_some() && self.control.routes.is_some();
         let is_function = self.command.full_name.starts_with('f');
-        let begun = Instant::now();
+        let (begun, has_pins) = (Instant::now(), self.control.splits.table.has_pins());
         let run = Run {
             client,
             is_function,
@@ -95,6 +98,12 @@ impl Call<'_> {
             flags: script.flags,
             has_written: false,
             slot: args.get(3).filter(|_| has_slot).map(key_slot),
+            routed: BTreeSet::from_iter(
+                args.slice(3, keys)
+                    .iter()
+                    .filter(|key| has_pins && self.control.is_pinned(key_slot(key)))
+                    .map(Into::into),
+            ),
             begun,
             next_bus_turn: begun + BETWEEN_BUS_TURNS,
             next_turn: None,
@@ -252,7 +261,22 @@ impl Server<'_> {
         let control = &mut *self.control;
         let (routes, session) = (control.routes.as_ref()?, &control.clients[client]);
         let key = command.keys(request).next().filter(|_| !session.repeats)?;
-        match route(routes, self.data, &control.replication, session, command, request) {
+        let mut route = route(routes, self.data, control, session, command, request);
+        if control.splits.table.has_pins()
+            && control.commit.gate.holds_output()
+            && !command.has(Flag::IsShardPubSub)
+            && matches!(route, Route::Serve | Route::Moved(..) | Route::Ask(..) | Route::TryAgain)
+        {
+            let routed = &control.scripts.run.as_ref()?.routed;
+            let keys =
+                Vec::from_iter(command.keys(request).filter(|key| !routed.contains(*key)).map(Into::into));
+            route = match control.splits.table.serves(&self.data.dbs[0], key_slot(key), &keys) {
+                Some(is_served) if is_served || keys.is_empty() => Route::Serve,
+                Some(_) => Route::TryAgain,
+                None => route,
+            };
+        }
+        match route {
             Route::Serve => {}
             Route::DownForWrites => {
                 return Some(

@@ -227,7 +227,7 @@ impl Server<'_> {
         }
     }
 
-    fn invalidate_slot(&mut self, slot: Slot) {
+    pub(super) fn invalidate_slot(&mut self, slot: Slot) {
         while let Some(entry) = self.control.tracking.table.take_from(slot) {
             self.tell_readers(&entry, None);
         }

@@ -17,6 +17,7 @@ use crate::lab::random::Random;
 
 /// The objects of a slot: a register, two counters that change together, and a queue.
 pub(super) const OBJECTS: [&str; 3] = ["register", "counter", "queue"];
+const REDIRECTIONS: usize = 4;
 const WRITERS: usize = Habit::LIBRARIES.len();
 const SWAP: &str = "local old = redis.call('GET', KEYS[1]) redis.call('SET', KEYS[1], ARGV[1]) return old";
 const COUNT: &str = "return {redis.call('INCR', KEYS[1]), redis.call('INCR', KEYS[2])}";
@@ -27,7 +28,7 @@ pub fn tag_of(slot: u16) -> String {
     format!("{{{}}}", (0..).find(is_there).unwrap_or(0))
 }
 
-/// A client that follows MOVED. It knows the real port behind each announced one.
+/// A client that follows MOVED and ASK. It knows the real port behind each announced one.
 #[derive(Debug)]
 pub struct Client {
     /// The real and the announced port of each node.
@@ -60,13 +61,14 @@ impl Client {
     /// nothing has happened.
     pub(crate) fn call(&mut self, requests: &[&[&str]]) -> Answer {
         let mut answer = self.call_here(requests);
-        if let Answer::Refused(error) = &answer
-            && let Some(port) =
-                error.strip_prefix("MOVED ").and_then(|it| it.rsplit(':').next()?.parse::<u16>().ok())
-            && let Some(node) = self.ports.iter().position(|(_, announced)| *announced == port)
-        {
+        for _ in 0..REDIRECTIONS {
+            let Answer::Refused(error) = &answer else { break };
+            let is_ask = error.starts_with("ASK ");
+            let port = error.rsplit(':').next().filter(|_| is_ask || error.starts_with("MOVED "));
+            let is_named = |(_, announced): &(u16, u16)| port == Some(&announced.to_string());
+            let Some(node) = self.ports.iter().position(is_named) else { break };
             self.turn_to(node);
-            answer = self.call_here(requests);
+            answer = self.call_here(&[&[&["ASKING"][..]][..usize::from(is_ask)], requests].concat());
         }
         answer
     }

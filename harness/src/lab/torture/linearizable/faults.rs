@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use clap::ValueEnum;
 
 use super::network::Traffic;
-use super::rig::{Rig, SHARDS, first_slot};
+use super::rig::{Rig, SHARDS, last_slot};
 use crate::lab::cluster::wait_for;
 use crate::lab::random::Random;
 
@@ -218,7 +218,7 @@ impl Strike<'_> {
         let (name, others) = (self.rig.network.name(victim), self.rig.network.others(&[victim]));
         self.rig.lose_disk(victim, true)?;
         self.outlast()?;
-        let master = || Ok::<_, io::Error>(self.rig.shard_of(first_slot(shard), others[0])?[0]);
+        let master = || Ok::<_, io::Error>(self.rig.shard_of(last_slot(shard), others[0])?[0]);
         wait_for("the lost node is no master", || Ok(master()? != victim))?;
         let master = master()?;
         for at in &others {

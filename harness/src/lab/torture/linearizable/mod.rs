@@ -1,7 +1,7 @@
 //! Rounds of faults in a cluster with `cluster-linearizable`. No loss is excused.
 //!
 //! In each round clients use a register, a counter and a queue in each of four slots, while one fault
-//! strikes. In every second round a slot is handed over meanwhile. `porcupine-rs` judges the history of each
+//! strikes. In every second round a slot is handed over meanwhile, or foreign tools move it all the time. `porcupine-rs` judges the history of each
 //! object, and the gaps between the writes of a probe judge availability.
 
 mod clients;
@@ -9,12 +9,13 @@ mod faults;
 mod habits;
 mod history;
 mod network;
+mod operator;
 mod partition;
 mod rig;
 
 use std::collections::BTreeMap;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::PoisonError;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -24,7 +25,10 @@ use self::clients::{OBJECTS, Work};
 pub use self::faults::Fault;
 use self::faults::Strike;
 pub use self::network::{Network, Traffic};
+use self::operator::Operator;
+pub use self::operator::Runs;
 pub use self::partition::lost_in_partition;
+use self::rig::last_slot;
 pub use self::rig::{Rig, SHARDS, Shape, first_slot};
 use super::rounds::in_parallel;
 use crate::admin::resp::Value;
@@ -34,8 +38,8 @@ use crate::lab::random::Random;
 
 /// The number of rounds on one cluster.
 const SERIES_ROUNDS: u64 = 21;
-/// The slot that is handed over. The first slot of each shard stays.
-const MOVING_SLOT: u16 = 7;
+/// The slot that moves.
+const MOVING_SLOT: u16 = 0;
 const READ_LIMIT: Duration = Duration::from_secs(10);
 
 /// The sizes of a run.
@@ -53,6 +57,8 @@ pub struct Plan {
     pub clusters: u8,
     /// The seed of a series replaces the number of replicas and `appendfsync`.
     pub shape: Shape,
+    /// The programs such as `redis-cli` that reshard and run `fix`, if any.
+    pub tools: Vec<PathBuf>,
 }
 
 /// What some rounds have shown.
@@ -66,6 +72,8 @@ pub struct Summary {
     pub in_doubt: usize,
     /// The hand-overs that were begun, and those that moved their slot.
     pub handovers: (u64, u64),
+    /// The runs of those programs.
+    pub tools: Runs,
     /// The steps of the nodes that were replayed through the model.
     pub steps: u64,
     /// The histories that are not linearizable, and the keys that have changed by themselves.
@@ -92,6 +100,7 @@ impl Summary {
         self.requests += other.requests;
         self.in_doubt += other.in_doubt;
         self.handovers = (self.handovers.0 + other.handovers.0, self.handovers.1 + other.handovers.1);
+        self.tools += other.tools;
         self.steps += other.steps;
         self.illegal.extend(other.illegal);
         self.late.extend(other.late);
@@ -119,7 +128,8 @@ pub fn run(
         let shape =
             Shape { syncs_always: seed % 3 == 2, replicas: 1 + usize::from(seed % 5 == 4), ..plan.shape };
         let (rig, random) = (Rig::start(tool, shape)?, Random::new(seed));
-        let mut series = Series { rig, random, settled: BTreeMap::new(), summary: Summary::default() };
+        let mut series =
+            Series { rig, random, tools: &plan.tools, settled: BTreeMap::new(), summary: Summary::default() };
         let mut due = Vec::new();
         for round in 1..=SERIES_ROUNDS.min(plan.rounds - number * SERIES_ROUNDS) {
             if !goes_on() || !series.summary.illegal.is_empty() || !series.summary.failures.is_empty() {
@@ -146,18 +156,19 @@ pub fn run(
     Ok(all.into_iter().fold(Summary::default(), Summary::add))
 }
 
-struct Series {
+struct Series<'a> {
     rig: Rig,
+    tools: &'a [PathBuf],
     random: Random,
     /// The counters and queues of finished rounds, each with its content.
     settled: BTreeMap<String, Value>,
     summary: Summary,
 }
 
-impl Series {
+impl Series<'_> {
     /// Runs one round, and returns its longest outage.
     fn round(&mut self, number: u64, fault: Fault, name: &str) -> io::Result<Duration> {
-        let slots = (0..SHARDS).map(first_slot).chain([MOVING_SLOT]);
+        let slots = (0..SHARDS).map(last_slot).chain([MOVING_SLOT]);
         let excuses_repeats = fault.may_silence_master() || !self.rig.shape.is_on;
         let works: Vec<Work> = slots.map(|slot| Work::new(slot, number, excuses_repeats)).collect();
         let stops = AtomicBool::new(false);
@@ -201,7 +212,7 @@ impl Series {
         };
         wait_served()?;
         let shards =
-            (0..SHARDS).map(|it| self.rig.shard_of(first_slot(it), 0)).collect::<io::Result<Vec<_>>>()?;
+            (0..SHARDS).map(|it| self.rig.shard_of(last_slot(it), 0)).collect::<io::Result<Vec<_>>>()?;
         let (mut shard, mut target, begun) =
             (self.random.below(SHARDS as u64) as usize, None, Instant::now());
         if self.random.below(2) == 0 {
@@ -215,21 +226,35 @@ impl Series {
             // A small hand-over takes some tens of milliseconds.
             std::thread::sleep(Duration::from_micros(self.random.below(40_000)));
         }
-        Strike { rig: &mut self.rig, random: &mut self.random, shards, is_served }.run(fault, shard)?;
-        self.rig.network.heal(self.random.below(2) == 0);
+        let (operator, stops) =
+            (Operator::new(self.tools, &self.rig, self.random.bits()), AtomicBool::new(false));
+        let (struck, runs) = std::thread::scope(|scope| {
+            let working = scope.spawn(|| operator.work(&stops));
+            if !self.tools.is_empty() {
+                std::thread::sleep(Duration::from_millis(self.random.below(500)));
+            }
+            let struck =
+                Strike { rig: &mut self.rig, random: &mut self.random, shards, is_served }.run(fault, shard);
+            self.rig.network.heal(self.random.below(2) == 0);
+            stops.store(true, Ordering::Relaxed);
+            (struck, working.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+        });
+        self.summary.tools += runs?;
+        struck?;
         wait_served()?;
+        operator::close_slots(self.tools, &self.rig)?;
         self.rig.wait_ready()?;
         self.rig.cluster.wait("each master has its replicas again", |_| {
             let is_whole = |shard| {
                 Ok::<_, io::Error>(
-                    self.rig.shard_of(first_slot(shard), 0)?.len() == 1 + self.rig.shape.replicas,
+                    self.rig.shard_of(last_slot(shard), 0)?.len() == 1 + self.rig.shape.replicas,
                 )
             };
             (0..SHARDS).try_fold(true, |all, shard| Ok(all && is_whole(shard)?))
         })?;
         self.rig.wait_ready()?;
-        if let Some(to) = target {
-            let has_moved = self.rig.shard_of(MOVING_SLOT, 0)?[0] == self.rig.shard_of(first_slot(to), 0)?[0];
+        if let Some(to) = target.filter(|_| self.tools.is_empty()) {
+            let has_moved = self.rig.shard_of(MOVING_SLOT, 0)?[0] == self.rig.shard_of(last_slot(to), 0)?[0];
             let (all, moved) = self.summary.handovers;
             self.summary.handovers = (all + 1, moved + u64::from(has_moved));
         }

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
 
 use crate::lab::cluster::Node;
 use crate::lab::proxy::{Pair, Proxy, Unit};
@@ -26,6 +27,9 @@ struct State {
     blocked: BTreeSet<(Traffic, usize, usize)>,
     /// Whether the last partition has ended its connections.
     has_cut: bool,
+    /// How many requests of a tool pass before the one at which it is killed, and whether that one arrives.
+    fuse: Option<(u64, bool)>,
+    has_blown: bool,
 }
 
 #[derive(Debug, Default)]
@@ -42,7 +46,43 @@ pub struct Network {
     proxies: Vec<[Proxy; 2]>,
 }
 
+/// Counts the requests with which a tool moves or repairs a slot, and tells when to kill it.
+#[derive(Debug)]
+pub(super) struct Fuse(Arc<Shared>);
+
+impl Fuse {
+    /// Lets this number of requests pass. The next one gets no reply, and takes effect only if it `arrives`.
+    pub(super) fn light(&self, requests: u64, arrives: bool) {
+        self.0.lock().fuse = Some((requests, arrives));
+    }
+
+    pub(super) fn has_blown_within(&self, time: Duration) -> bool {
+        let waited = self.0.changed.wait_timeout_while(self.0.lock(), time, |it| !it.has_blown);
+        waited.unwrap_or_else(PoisonError::into_inner).0.has_blown
+    }
+
+    /// Returns whether it has blown.
+    pub(super) fn put_out(&self) -> bool {
+        let mut state = self.0.lock();
+        state.fuse = None;
+        std::mem::take(&mut state.has_blown)
+    }
+}
+
 impl Shared {
+    /// Counts a request of a tool. If the fuse blows at it, returns whether it arrives.
+    fn burn(&self, bytes: &[u8]) -> Option<bool> {
+        let head = bytes[..bytes.len().min(64)].to_ascii_uppercase();
+        let counts = ["SETSLOT", "KEYSINSLOT", "\nMIGRATE\r", "DELSLOTS", "ADDSLOTS"];
+        counts.iter().find(|word| memchr::memmem::find(&head, word.as_bytes()).is_some())?;
+        let mut state = self.lock();
+        let (left, arrives) = state.fuse.take()?;
+        state.fuse = left.checked_sub(1).map(|left| (left, arrives));
+        state.has_blown = left == 0;
+        self.changed.notify_all();
+        state.has_blown.then_some(arrives)
+    }
+
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -92,9 +132,18 @@ impl Network {
                     let (from, to) = if part.is_inward { (dialer, server) } else { (server, dialer) };
                     shared.hold((traffic, from, to))?;
                 }
-                part.pass()
+                match (part.is_inward && traffic == Traffic::Data).then(|| shared.burn(part.bytes)).flatten()
+                {
+                    None => part.pass(),
+                    Some(true) => part.pass().and(Err(io::ErrorKind::ConnectionReset.into())),
+                    Some(false) => Err(io::ErrorKind::ConnectionReset.into()),
+                }
             });
         }))
+    }
+
+    pub(super) fn fuse(&self) -> Fuse {
+        Fuse(Arc::clone(&self.shared))
     }
 
     /// Notes that a node has a new name.
@@ -108,7 +157,7 @@ impl Network {
     }
 
     /// Returns the ports that a node announces: for clients, and for the bus.
-    pub(crate) fn ports(&self, at: usize) -> [u16; 2] {
+    pub fn ports(&self, at: usize) -> [u16; 2] {
         self.proxies[at].each_ref().map(Proxy::port)
     }
 

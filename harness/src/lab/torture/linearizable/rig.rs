@@ -59,6 +59,11 @@ pub fn first_slot(shard: usize) -> u16 {
     (16384 * shard / SHARDS) as u16
 }
 
+/// Returns the last slot of a shard, which no round moves.
+pub(super) fn last_slot(shard: usize) -> u16 {
+    first_slot(shard + 1) - 1
+}
+
 impl Rig {
     /// Starts the nodes of `tool`, and waits until all are ready.
     pub fn start(tool: &Path, shape: Shape) -> io::Result<Self> {
@@ -83,7 +88,7 @@ impl Rig {
         rig.cluster.nodes.iter_mut().try_for_each(|node| rig.network.add(node))?;
         for (shard, node) in rig.cluster.nodes[..SHARDS].iter().enumerate() {
             node.ask(&format!("CLUSTER SET-CONFIG-EPOCH {}", shard + 1))?;
-            node.ask(&format!("CLUSTER ADDSLOTSRANGE {} {}", first_slot(shard), first_slot(shard + 1) - 1))?;
+            node.ask(&format!("CLUSTER ADDSLOTSRANGE {} {}", first_slot(shard), last_slot(shard)))?;
         }
         (1..count).try_for_each(|at| (0..at).try_for_each(|known| rig.meet(at, known)))?;
         (SHARDS..count).try_for_each(|at| rig.replicate(at, at % SHARDS))?;

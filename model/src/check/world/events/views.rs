@@ -315,6 +315,7 @@ impl World {
             is_replaced: data.dump.is_some() || data.lineage.is_emptied(),
             offset,
             has_confirmed_all: keeper.confirmer.confirmation().is_some_and(|it| it.offset == offset),
+            has_open_split: false,
             gate: &keeper.gate,
             feeds,
         }
