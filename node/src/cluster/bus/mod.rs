@@ -6,6 +6,7 @@ pub(super) mod clocks;
 pub(super) mod cron;
 pub(super) mod during_script;
 mod epoch_waits;
+mod frames;
 pub(super) mod guard;
 pub(super) mod links;
 pub(super) mod tasks;

@@ -15,7 +15,7 @@ use crate::lab::random::Random;
 use crate::lab::tools;
 
 /// A tool that takes longer waits for a node that a fault has stopped.
-const PATIENCE: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 /// A reshard of the slot has about this number of requests that count.
 const REQUESTS: u64 = 16;
 
@@ -65,7 +65,7 @@ impl<'a> Operator<'a> {
             let at = self.pick(self.nodes.len());
             let entry = self.nodes[at].clone();
             let view =
-                Connection::open(&entry, PATIENCE / 8).and_then(|mut it| it.call(&["CLUSTER", "NODES"]));
+                Connection::open(&entry, TIMEOUT / 8).and_then(|mut it| it.call(&["CLUSTER", "NODES"]));
             let view = view.ok().and_then(|it| parse_view(&it.text()?).ok()).unwrap_or_default();
             let masters = view.iter().filter(|it| it.slots.first().is_some_and(|it| !it.starts_with('[')));
             let (owners, others): (Vec<_>, Vec<_>) =
@@ -101,7 +101,7 @@ impl<'a> Operator<'a> {
         let child =
             child.map_err(|e| io::Error::new(e.kind(), format!("running {}: {e}", tool.display())))?;
         let (mut child, begun) = (Process(child), Instant::now());
-        while !self.fuse.has_blown_within(Duration::from_millis(2)) && begun.elapsed() < PATIENCE {
+        while !self.fuse.has_blown_within(Duration::from_millis(2)) && begun.elapsed() < TIMEOUT {
             if let Some(status) = child.0.try_wait()? {
                 return Ok(!self.fuse.put_out() && status.success());
             }
@@ -116,7 +116,7 @@ impl<'a> Operator<'a> {
 pub(super) fn close_slots(tools: &[PathBuf], rig: &Rig) -> io::Result<()> {
     let Some(tool) = tools.first().map(|it| it.to_string_lossy()) else { return Ok(()) };
     let run = |name: &str| {
-        tools::run(&tool, &["--cluster", name, &rig.node(0).address()], "yes\nyes\nyes\n", 10 * PATIENCE)
+        tools::run(&tool, &["--cluster", name, &rig.node(0).address()], "yes\nyes\nyes\n", 10 * TIMEOUT)
     };
     wait_for("fix closes the slot", || {
         let is_closed = run("check")?.status.success();
