@@ -24,9 +24,20 @@ impl Splits {
         !self.pinned.is_empty()
     }
 
-    /// Whether a slot has a record. A member must then be able to read records.
+    /// Whether a slot has a record.
     pub fn has_records(&self) -> bool {
         self.has_pins() || !self.numbers.is_empty()
+    }
+
+    /// Whether the confirmations of a replica count. Release 0.1.3 skips records, so it is no member once there
+    /// are any.
+    pub fn counts_replica(&self, reads_records: bool) -> bool {
+        reads_records || !self.has_records()
+    }
+
+    /// Whether this master takes no step. Its first record would drop a replica that skips records.
+    pub fn awaits_upgrade(&self, has_old_replica: impl FnOnce() -> bool) -> bool {
+        !self.has_records() && has_old_replica()
     }
 
     /// Returns what the core asks about a slot.

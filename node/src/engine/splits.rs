@@ -104,9 +104,10 @@ impl Control {
         records.into_iter().for_each(|records| self.splits.table.read(records));
     }
 
-    /// Whether a Slotproof node reads the stream that would skip records.
-    pub(crate) fn has_replica_without_splits(&self) -> bool {
-        self.replicas().any(|(session, _)| session.node.is_some() && !session.reads_splits)
+    /// Whether the splits wait for the upgrade of a replica.
+    pub(crate) fn splits_await_upgrade(&self) -> bool {
+        let has_old = || self.replicas().any(|(session, _)| session.node.is_some() && !session.reads_splits);
+        self.splits.table.awaits_upgrade(has_old)
     }
 
     /// Tells the splits which batches have passed the gate. Returns whether any has.
@@ -130,7 +131,7 @@ impl Server<'_> {
         let control = &*self.control;
         !control.stopping
             && !control.standstill.holds_writes
-            && (control.splits.table.has_records() || !control.has_replica_without_splits())
+            && !control.splits_await_upgrade()
             && self.may_extend_stream()
             && !self.writes_wait()
     }

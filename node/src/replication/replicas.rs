@@ -130,9 +130,7 @@ impl Server<'_> {
         if offset > replica.acknowledged || offset >= end {
             replica.advanced_ms = now;
         }
-        // An earlier release skips the records of split slots, so it can be no member once there are any.
-        let counts =
-            replica.is_online() && (session.reads_splits || !self.control.splits.table.has_records());
+        let counts = replica.is_online() && self.control.splits.table.counts_replica(session.reads_splits);
         let confirmation = session.node.zip(report.confirmation).filter(|_| counts);
         let lease_ms = report.lease_ms;
         (replica.report, replica.durable) = (report, durable);

@@ -156,8 +156,7 @@ impl Cluster {
         let opens =
             matches!(command, Command::SetSlot { action: SetSlot::Importing(_) | SetSlot::Migrating(_), .. });
         server.control.commit.gate.holds_output()
-            && !server.control.splits.table.has_records()
-            && server.control.has_replica_without_splits()
+            && server.control.splits_await_upgrade()
             && (opens || !self.core.slots_to_pin(command).is_empty())
     }
 
