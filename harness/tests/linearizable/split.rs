@@ -187,7 +187,11 @@ fn a_slot_is_founded_only_without_a_home_and_a_forgotten_guest_is_lost() -> io::
     rig.process(0).kill();
     rig.node(1).ask("CONFIG SET cluster-require-full-coverage no")?;
     becomes(&rig, 1, "GET @b", "TRYAGAIN")?;
+    let waiting =
+        Sent::to(&rig, 1, &format!("MIGRATE 127.0.0.1 {} {}a 0 600000", rig.network.ports(0)[0], key()))?;
+    wait_for("its call is open", || Ok(rig.node(1).info("cluster_split_waits_for")?.contains("slot 0")))?;
     becomes(&rig, 1, &master, "OK")?;
+    assert_eq!(code(&waiting.reply()?), "ERR", "a MIGRATE ends with its target");
     becomes(&rig, 1, "GET @b", "Nil")?;
     answers(&rig, 1, &[("GET @a", "1")]);
     assert!(rig.node(1).log()?.contains("Its keys there are lost"));

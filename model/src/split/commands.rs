@@ -74,6 +74,9 @@ impl Splits {
         if batch.is_empty() {
             return Ok(true);
         }
+        if !self.peers.contains(&to) {
+            return Err("ERR The shard of the target is forgotten, or is not linearizable any more".into());
+        }
         let step = self.edit(core, slot, |pinned, peers| {
             let step = pinned.split.migrate(to, &batch, &Host::new(slot, data, peers));
             if let Migration::Sent | Migration::Offered = step {
