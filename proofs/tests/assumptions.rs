@@ -26,7 +26,8 @@ fn each_assumption_is_named_until_its_key_drops_it() {
     let named = assumed("", "")
         + &assumed("", "[streams]")
         + &assumed("", split)
-        + &assumed_in("like = 'views-switched-off'");
+        + &assumed_in("like = 'views-switched-off'")
+        + &assumed_in("like = 'views-handover'");
     let all_nodes = "[[directives]]\nnodes = ['A', 'B', 'R']";
     for assumption in Assumption::ALL {
         assert!(named.contains(&assumption.to_string()), "{assumption}");

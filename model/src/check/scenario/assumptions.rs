@@ -113,6 +113,13 @@ impl Assumption {
             applies: |s| s.linearizable && s.faults.early_ballots.is_empty(),
         },
         Self {
+            name: "the time limits of a hand-over end when no ballot, mark or file can go on",
+            dropped_by: None,
+            meaning: "A real job can be overdue while its shard is only slow",
+            needs: "`cluster-linearizable` and a hand-over",
+            applies: |s| s.linearizable && s.has_jobs(),
+        },
+        Self {
             name: "the lease of a replica ends before the next view is chosen",
             dropped_by: None,
             meaning: "A world has no clock. `proofs/tests/time_limits.rs` has a small model of the lease",
