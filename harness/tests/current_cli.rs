@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-use crate::support::{LIMIT, checked, key_of, redis_8, says, slotproof, tool, valkey};
+use crate::support::{LIMIT, checked, key_of, redis_8, says, tool, valkey, with_default_guarantee};
 use slotproof::admin::resp::Value;
 use slotproof::lab::cluster::{Cluster, Program, wait_for};
 use slotproof::lab::tools::run;
@@ -67,7 +67,7 @@ fn all_commands(server: &Program, cli: &str, as_replica: &str) -> io::Result<()>
     cluster.wait_settled()?;
     checked(&cluster, 4)?;
 
-    let replica = cluster.add(&slotproof())?;
+    let replica = cluster.add(&with_default_guarantee())?;
     let replica = &cluster.nodes[replica];
     manage(format!("add-node {} {a} {as_replica}", replica.address()))?;
     let id = replica.id()?;
@@ -79,7 +79,7 @@ fn all_commands(server: &Program, cli: &str, as_replica: &str) -> io::Result<()>
     drop(cluster.nodes.pop());
 
     let mut outside = Cluster::new(&["--cluster-enabled", "no"], false)?;
-    outside.add(&slotproof())?;
+    outside.add(&with_default_guarantee())?;
     (0..20).try_for_each(|n| outside.nodes[0].ask(&format!("SET imported-{n} {n}")).map(drop))?;
     manage(format!("import {a} --cluster-from {}", outside.nodes[0].address()))?;
     checked(&cluster, 24)?;

@@ -17,7 +17,7 @@ use self::without_history::{
     deletions_during_a_repetition, deletions_during_an_introduction, expiry_before_an_introduction,
     two_heirs,
 };
-use crate::support::{LIMIT, done, key_of, redis_8, refused, says, slotproof, tool, valkey};
+use crate::support::{LIMIT, done, key_of, redis_8, refused, says, tool, valkey, with_default_guarantee};
 
 const DATA: DataSet = DataSet(300);
 /// The hosts of three masters, and then those of their replicas.
@@ -429,7 +429,7 @@ macro_rules! on_each_server {
             #[cfg_attr(target_os = "linux", ignore = $ours)]
             #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
             fn slotproof() -> std::io::Result<()> {
-                super::$case(super::slotproof())
+                super::$case(super::with_default_guarantee())
             }
 
             #[test]
@@ -505,8 +505,8 @@ fn a_replica_of_redis_that_has_copied_another_shard_is_not_rescued() -> io::Resu
 #[test]
 #[ignore = "slow"]
 fn what_cannot_become_a_healthy_cluster_is_refused() -> io::Result<()> {
-    let [one, other] =
-        [(); 2].map(|()| Cluster::start(2, &slotproof(), &["--cluster-node-timeout", "1000"], false));
+    let [one, other] = [(); 2]
+        .map(|()| Cluster::start(2, &with_default_guarantee(), &["--cluster-node-timeout", "1000"], false));
     let (one, mut other) = (one?, other?);
     let [first, second, foreign] = [&one.nodes[0], &one.nodes[1], &other.nodes[0]].map(Node::address);
     refused(&["fix", &first, &second, "--yes"], "slotproof cluster create");

@@ -1,5 +1,6 @@
 //! Real clusters with `cluster-linearizable yes`. At first the nodes 0 to 2 are masters, and 3 to 5 their replicas.
 
+mod auto;
 mod files;
 mod gate;
 mod members;

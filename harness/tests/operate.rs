@@ -7,7 +7,8 @@ use std::net::TcpListener;
 use std::process::{Command, Stdio};
 
 use crate::support::{
-    Kinds, checked, done, key_of, mixed, operate, ours, refused, says, slotproof, started, theirs, tool,
+    Kinds, checked, done, key_of, mixed, operate, ours, refused, says, started, theirs, tool,
+    with_default_guarantee,
 };
 use slotproof::lab::cluster::{Cluster, Node, Process, Program, signal};
 use slotproof::lab::ports::ReservedPort;
@@ -110,7 +111,7 @@ fn a_cluster_of_redis_is_created_and_looked_at() -> io::Result<()> {
 
 #[test]
 fn what_cannot_be_created_is_said() -> io::Result<()> {
-    let cluster = started(&[slotproof(), slotproof()])?;
+    let cluster = started(&[with_default_guarantee(), with_default_guarantee()])?;
     let nodes = addresses(&cluster);
     let out = refused(
         &["create", &nodes[0], &nodes[1], "--yes"],
@@ -122,7 +123,7 @@ fn what_cannot_be_created_is_said() -> io::Result<()> {
     let unused = ReservedPort::any()?;
     let closed = format!("127.0.0.1:{}", unused.number);
     refused(&["check", &closed], &format!("{closed}: cannot connect"));
-    let plain = Cluster::start(1, &slotproof(), &["--cluster-enabled", "no"], false)?;
+    let plain = Cluster::start(1, &with_default_guarantee(), &["--cluster-enabled", "no"], false)?;
     let plain = plain.nodes[0].address();
     refused(&["create", &plain, &nodes[0], &nodes[1]], "is not configured as a cluster node.");
     refused(&["check", &plain], "CLUSTER NODES: ERR This instance has cluster support disabled");
@@ -291,7 +292,7 @@ fn a_redis_node_is_added_gets_slots_loses_them_and_is_deleted() -> io::Result<()
 #[test]
 #[ignore = "slow"]
 fn replicas_are_told_whom_to_replicate() -> io::Result<()> {
-    let cluster = Cluster::start(6, &slotproof(), &[], false)?;
+    let cluster = Cluster::start(6, &with_default_guarantee(), &[], false)?;
     let nodes = addresses(&cluster);
     let words: Vec<&str> =
         ["create", "--replicas", "1", "--yes"].into_iter().chain(nodes.iter().map(String::as_str)).collect();

@@ -4,6 +4,7 @@
 use std::io;
 use std::time::Duration;
 
+use crate::support::with_default_guarantee;
 use crate::support::{self, key_of, slotproof};
 use slotproof::admin::resp::Value;
 use slotproof::lab::cluster::{Cluster, Node, Program};
@@ -27,7 +28,11 @@ fn typed(node: &Node, words: &[&str]) -> io::Result<String> {
 
 /// Starts nodes, and joins them to a cluster with `redis-cli --cluster create`.
 fn created(n: usize) -> io::Result<(Cluster, Output)> {
-    let cluster = Cluster::start(n, &slotproof(), &[], false)?;
+    created_of(&with_default_guarantee(), n)
+}
+
+fn created_of(program: &Program, n: usize) -> io::Result<(Cluster, Output)> {
+    let cluster = Cluster::start(n, program, &[], false)?;
     let addresses: Vec<String> = cluster.nodes.iter().map(Node::address).collect();
     let mut words = vec!["create"];
     words.extend(addresses.iter().map(String::as_str));
@@ -134,7 +139,7 @@ fn reshard_moves_slots_with_their_keys() -> io::Result<()> {
 #[ignore = "needs redis-cli 7.0"]
 fn a_node_is_added_used_emptied_and_deleted() -> io::Result<()> {
     let (mut cluster, _) = created(3)?;
-    let fourth = cluster.add(&slotproof())?;
+    let fourth = cluster.add(&with_default_guarantee())?;
     let (entry, fresh) = (cluster.nodes[0].address(), cluster.nodes[fourth].address());
     let out = manage(&["add-node", &fresh, &entry])?;
     says(&out, &["[OK] New node added correctly."]);
@@ -283,7 +288,7 @@ fn fix_covers_a_slot_of_nobody() -> io::Result<()> {
 #[ignore = "needs redis-cli 7.0"]
 fn rebalance_gives_slots_to_an_empty_master() -> io::Result<()> {
     let (mut cluster, _) = created(3)?;
-    let fourth = cluster.add(&slotproof())?;
+    let fourth = cluster.add(&with_default_guarantee())?;
     let (entry, fresh) = (cluster.nodes[0].address(), cluster.nodes[fourth].address());
     manage(&["add-node", &fresh, &entry])?;
     cluster.wait("everybody knows the fourth", |c| c.all(|n| Ok(n.view()?.len() == 4)))?;
@@ -361,7 +366,7 @@ fn alone(program: &Program) -> io::Result<Cluster> {
 #[test]
 #[ignore = "needs redis-cli 7.0"]
 fn import_brings_keys_from_a_server_that_is_no_cluster() -> io::Result<()> {
-    for program in [Program::Redis, slotproof()] {
+    for program in [Program::Redis, with_default_guarantee()] {
         let (cluster, _) = created(3)?;
         let plain = alone(&program)?;
         let (entry, source) = (cluster.nodes[0].address(), plain.nodes[0].address());
@@ -487,7 +492,7 @@ fn the_benchmark_runs_on_a_cluster() -> io::Result<()> {
 #[test]
 #[ignore = "needs redis-cli 7.0"]
 fn a_migration_typed_by_hand() -> io::Result<()> {
-    let (cluster, _) = created(3)?;
+    let (cluster, _) = created_of(&slotproof(), 3)?;
     let [_, source, target] = &cluster.nodes[..] else { panic!("three nodes") };
     let (source_id, target_id) = (source.id()?, target.id()?);
     let slot = "5798";

@@ -12,7 +12,7 @@ use slotproof::lab::tools::{Output, run};
 use tempfile::TempDir;
 
 use crate::support::certificates::Certificates;
-use crate::support::{LIMIT, key_of, redis_8, slotproof, tool, valkey};
+use crate::support::{LIMIT, key_of, redis_8, tool, valkey, with_default_guarantee};
 
 const PASSWORD: &str = "s3cret/@,x";
 const IN_URL: &str = "s3cret%2F%40,x";
@@ -125,7 +125,7 @@ fn moved(slot: u16, to: &Node, way: &str, options: &str) -> io::Result<()> {
 #[test]
 #[ignore = "slow"]
 fn a_cluster_is_created_resharded_and_restarted() -> io::Result<()> {
-    let (certificates, ours) = (Certificates::new(), slotproof());
+    let (certificates, ours) = (Certificates::new(), with_default_guarantee());
     let (mut nodes, options) = formed([&ours; 4], &certificates)?;
     moved(0, &nodes[1], "key-by-key", &options)?;
     moved(1, &nodes[2], "atomic", &options)?;
@@ -152,7 +152,7 @@ fn a_cluster_is_created_resharded_and_restarted() -> io::Result<()> {
 #[test]
 fn an_error_says_what_the_connection_lacks() -> io::Result<()> {
     let (certificates, foreign) = (Certificates::new(), Certificates::of_authority("Another one", |_| ()));
-    let node = Node::start(&slotproof(), &certificates, "")?;
+    let node = Node::start(&with_default_guarantee(), &certificates, "")?;
     let (at, url, all) = (node.address(), node.url(), certificates.for_tool().join(" "));
     let own = format!("--cert {} --key {}", certificates.path("client.crt"), certificates.path("client.key"));
     for (line, text) in [
@@ -187,7 +187,7 @@ fn migrate_gets_the_port_that_its_source_needs() -> io::Result<()> {
             if config != "CONFIG" {
                 options += &format!(" --rename-command CONFIG {config}");
             }
-            Node::start(&slotproof(), &certificates, &options)
+            Node::start(&with_default_guarantee(), &certificates, &options)
         };
         let plain = [ReservedPort::for_node()?, ReservedPort::for_node()?, ReservedPort::for_node()?];
         let nodes: Vec<Node> = plain.iter().map(start).collect::<Result<_, _>>()?;
@@ -223,7 +223,7 @@ fn made_by_openssl() -> io::Result<Certificates> {
 /// Each kind of server is a master of the other one and the source of a move. Then each starts with the
 /// nodes.conf of the other one.
 fn shares_a_cluster_with(peer: &Program) -> io::Result<()> {
-    let (certificates, ours) = (made_by_openssl()?, slotproof());
+    let (certificates, ours) = (made_by_openssl()?, with_default_guarantee());
     let (mut nodes, options) = formed([peer, &ours, peer, &ours], &certificates)?;
     moved(0, &nodes[1], "key-by-key", &options)?;
     moved(0, &nodes[2], "key-by-key", &options)?;

@@ -46,7 +46,7 @@ struct Site {
 impl Site {
     /// Creates three shards. Each host has a master and a replica.
     fn create(program: &Program, options: &[&str]) -> io::Result<Self> {
-        let mut site = Self { cluster: Cluster::with_default_files(options)?, program: program.clone() };
+        let mut site = Self { cluster: Cluster::with_defaults(options)?, program: program.clone() };
         let nodes = (0..6).map(|at| site.start_node(at % 3)).collect::<io::Result<Vec<_>>>()?;
         change(&format!("create {} --replicas 1", nodes.join(" ")))?;
         Ok(site)
@@ -67,13 +67,17 @@ impl Site {
 
     /// Waits until the audit finds no problem, as an operator does before the next node restarts.
     fn await_health(&self) -> io::Result<()> {
+        self.await_audit("")
+    }
+
+    fn await_audit(&self, options: &str) -> io::Result<()> {
         self.cluster.wait_settled()?;
         let is_linked = |node: &Node| {
             Ok(node.ask("INFO replication")?.text().is_some_and(|it| !it.contains("link_status:down")))
         };
         self.cluster.wait("each replica has its link", |all| all.all(is_linked))?;
         // Of four masters on three hosts, two always share one.
-        let audit = format!("audit {} --ignore majority-on-one-host", self.address(0));
+        let audit = format!("audit {} --ignore majority-on-one-host{options}", self.address(0));
         self.cluster.wait("the audit passes", |_| succeeds(&audit).map(|_| true))
     }
 
@@ -157,8 +161,8 @@ fn a_small_week_on_slotproof() -> io::Result<()> {
 #[test]
 #[cfg_attr(target_os = "linux", ignore = "slow")]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
-fn a_small_linearizable_week() -> io::Result<()> {
-    week_with(&slotproof(), &["--cluster-linearizable", "yes"], SMALL)
+fn a_small_week_without_the_guarantee() -> io::Result<()> {
+    week_with(&slotproof(), &["--cluster-linearizable", "no"], SMALL)
 }
 
 #[test]

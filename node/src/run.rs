@@ -88,7 +88,7 @@ fn start(
     stdin: &[u8],
     start_cluster: StartCluster,
 ) -> Result<(), StartError> {
-    config.refusal_of_views().map_or(Ok(()), |why| Err(StartError(why.into())))?;
+    config.view_setting().map_err(|why| StartError(why.into()))?;
     if process::starts_daemon(&config) {
         return process::start_daemon(stdin).map_err(|e| StartError(format!("daemonize: {e}")));
     }

@@ -123,7 +123,7 @@ fn only_a_replica_with_the_rules_of_redis_takes_slots() {
         );
         folder.write("nodes.conf", table);
         let node = folder.start(&format!(
-            "--cluster-enabled yes --cluster-port {} --cluster-rules {rules} --cluster-start-asks-peers no",
+            "--cluster-enabled yes --cluster-linearizable no --cluster-port {} --cluster-rules {rules} --cluster-start-asks-peers no",
             free_port()
         ));
         let mut client = node.client();

@@ -43,7 +43,7 @@ fn reads_and_recovers(folder: &Folder, options: &str, unblocks: &str) {
 #[cfg_attr(target_os = "linux", ignore = "slow")]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_server_with_good_files_starts_and_serves_reads() {
-    let cases = ["", "--cluster-enabled yes --trace t.trace"].map(|mode| {
+    let cases = ["", "--cluster-enabled yes --cluster-linearizable no --trace t.trace"].map(|mode| {
         ["--save 3600 1", "--appendonly yes", "--appendonly yes --appendfsync always"]
             .map(|files| format!("{mode} {files} --pidfile pid"))
     });
@@ -59,7 +59,7 @@ fn a_server_with_good_files_starts_and_serves_reads() {
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn an_incomplete_end_is_cut_off_without_free_space() {
-    let options = "--cluster-enabled yes --appendonly yes";
+    let options = "--cluster-enabled yes --cluster-linearizable no --appendonly yes";
     let folder = with_key(options);
     folder.write(INCREMENTAL, [&folder.read(INCREMENTAL)[..], b"*3\r\n$3\r\nSET\r\n$1"].concat());
     reads_and_recovers(&folder, options, "PING");
@@ -85,7 +85,7 @@ fn a_base_without_an_incremental_file_is_served() {
 fn a_start_keeps_the_only_copy_of_the_latest_state() {
     let folder = with_cluster_files();
     for _ in 0..2 {
-        let server = folder.start_on_full_disk(OWN_BUS);
+        let server = folder.start_on_full_disk(&format!("{OWN_BUS} --cluster-linearizable no"));
         assert_eq!(field(&mut server.client(), "CLUSTER INFO", "cluster_slots_assigned"), "16384");
     }
 }

@@ -12,7 +12,8 @@ use crate::support::folder::Folder;
 use crate::support::peer::{Peer, connect, receive};
 use crate::support::{TestServer, free_port, wait_for};
 
-const OPTIONS: &str = "--cluster-enabled yes --cluster-rules hardened --cluster-start-asks-peers no";
+const OPTIONS: &str =
+    "--cluster-enabled yes --cluster-linearizable no --cluster-rules hardened --cluster-start-asks-peers no";
 const MOVED: Outcome = Outcome::Moved(Epoch(7));
 
 /// The files of the witness, and the source, which the witness knows from them.

@@ -203,7 +203,7 @@ fn a_cluster_node_loads_its_keys() {
     let home = Folder::empty();
     let start = || {
         let bus = crate::support::free_port().to_string();
-        start(&home, &["--cluster-enabled", "yes", "--cluster-port", &bus])
+        start(&home, &["--cluster-enabled", "yes", "--cluster-linearizable", "no", "--cluster-port", &bus])
     };
     let server = start();
     let mut client = server.client();

@@ -183,7 +183,8 @@ fn nodes_conf_of_e9cefd9_is_loaded() {
     let server = folder.start(&OWN_BUS.replace("7001", "7000"));
     assert_eq!(nodes(&mut server.client()), lasting(&text));
     assert_eq!(server.client().run("CLUSTER SAVECONFIG"), "+OK");
-    assert!(folder.read("nodes.conf").ends_with(b"\nvars currentEpoch 2 lastVoteEpoch 0\n"));
+    let saved = String::from_utf8(folder.read("nodes.conf")).expect("a text");
+    assert!(saved.lines().any(|line| line == "vars currentEpoch 2 lastVoteEpoch 0"), "{saved}");
 }
 
 #[test]

@@ -515,6 +515,7 @@ ledger! {
         gossip_collision_4: ("gossip-collision-4", 1, 2_082_021, 17, "") => "long: 40 s",
         fd_5_2_crashes: ("fd-5-2-crashes", 0, 2_039_340, 29, "") => "long: 240 s",
         views_switched_off: ("views-switched-off", 0, 491, 36, ""),
+        views_auto_replica: ("views-auto-replica", 0, 219, 29, ""),
         views_two_nodes: ("views-two-nodes", 0, 2_603, 31, ""),
         views_four_voters: ("views-four-voters", 0, 2_399, 37, ""),
     }
@@ -553,6 +554,7 @@ ledger! {
         views_three_members: ("views-three-members", 0, 19_925, 83, "") => "long: 5 s",
         views_power_with_fsync: ("views-power-with-fsync", 0, 29_294, 50, "") => "long: 4 s",
         views_memory: ("views-memory", 0, 58_070, 46, "") => "long: 5 s",
+        views_auto_power: ("views-auto-power", 0, 61_023, 161, "") => "long: 10 s",
         views_cut: ("views-cut", 0, 63_423, 78, "") => "long: 8 s",
         views_weights: ("views-weights", 0, 64_732, 84, "") => "long: 7 s",
         views_joining: ("views-joining", 0, 132_173, 31, "") => "long: 13 s",

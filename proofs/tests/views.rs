@@ -94,6 +94,7 @@ fn the_seeded_faults_of_the_gate_are_found() {
         (Mistake::HalfIsQuorum, "views-four-voters", "S46"),
         (Mistake::IgnoresAccepted, "views-rivals", "S46"),
         (Mistake::ElectedAfterConsent, "views-first-view", "S45"),
+        (Mistake::IgnoresPlainReplica, "views-auto-replica", "L13"),
     ] {
         is_found(mistake, built_in(world), property);
     }
@@ -112,6 +113,8 @@ fn the_other_seeded_faults_are_found() {
         (Mistake::NameSurvivesCut, "views-cut", "S44"),
         (Mistake::TrustsBootId, "views-cut", "S44"),
         (Mistake::StandsWithBootId, "views-master-syncs", "S45"),
+        (Mistake::LossBesideDownMember, "views-auto-power", "S45"),
+        (Mistake::LossTakesOldData, "views-auto-power", "S45"),
     ] {
         is_found(mistake, built_in(world), property);
     }

@@ -146,12 +146,11 @@ fn all<'a>(args: &'a Demo, scope: &'a Scope<'a, '_>) -> Result<bool, Box<dyn std
     out::line(
         "\n5. Separate a master from five other servers while a client writes to it, until its replica takes over.",
     );
-    for (setting, result) in ["no: ", "yes:"].into_iter().zip(partitions.map(result_of)) {
+    const OFF: &str = "cluster-linearizable no:";
+    for (setting, result) in [OFF, "default settings:       "].into_iter().zip(partitions.map(result_of)) {
         let (acknowledged, lost) = result?;
-        good &= lost == 0 || setting == "no: ";
-        out::line(format_args!(
-            "   cluster-linearizable {setting} {lost} of {acknowledged} acknowledged writes were lost."
-        ));
+        good &= lost == 0 || setting == OFF;
+        out::line(format_args!("   {setting} {lost} of {acknowledged} acknowledged writes were lost."));
     }
     out::line(if good { "\nEverything is as expected." } else { "\nNOT everything is as expected." });
     let tool = if std::env::var_os("CARGO").is_some() { "cargo run -p slotproof --" } else { "slotproof" };

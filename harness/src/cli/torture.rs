@@ -63,7 +63,7 @@ enum Command {
     #[command(mut_arg("node_timeout", |it| times::node_timeout(it, 500..=60_000)))]
     #[command(mut_arg("time_limit", |it| it.value_parser(times::seconds(1..=86_400)).value_name("DURATION").help(TIME_LIMIT)))]
     Commands(commands::Options),
-    /// Strike a cluster with cluster-linearizable yes, and check that each history of its clients is
+    /// Strike a cluster of default nodes, and check that each history of its clients is
     /// linearizable, and that its slots are served again in time.
     Linearizable(super::torture_linearizable::Options),
     /// Move slots of Valkey or Redis with this tool and with the server's own program, under the same

@@ -40,6 +40,9 @@ pub(super) struct Options {
     /// redis-cli,valkey-cli.
     #[arg(long, value_name = "PROGRAMS", value_delimiter = ',')]
     reshard_with: Vec<PathBuf>,
+    /// Leave appendfsync at its default in each cluster, whatever the seed is.
+    #[arg(long)]
+    default_settings: bool,
     /// Run the same rounds with cluster-linearizable no, to see what the setting prevents.
     #[arg(long)]
     setting_off: bool,
@@ -73,7 +76,8 @@ fn rounds(options: &Options) -> io::Result<Summary> {
         faults: options.faults.clone(),
         clusters: options.clusters,
         tools: options.reshard_with.clone(),
-        shape: Shape { is_on, node_timeout_ms, mistake: options.mistake, ..Shape::default() },
+        shape: Shape { is_on, node_timeout_ms, mistake: options.mistake, ..Shape::of_defaults() },
+        keeps_appendfsync: options.default_settings,
     };
     let ended = |seed: u64, series: &Summary, cluster: &Cluster| {
         series.violations().take(SHOWN).for_each(|v| out::line(format_args!("VIOLATED: {v}")));

@@ -18,6 +18,9 @@ use crate::lab::watchdog::{Leash, Watchdog};
 
 pub use crate::lab::launcher::{PATIENCE, Process};
 
+/// The options with which Slotproof replicates as Redis and Valkey do.
+const ORDINARY: [&str; 2] = ["--cluster-linearizable", "no"];
+
 /// Which program a node runs.
 #[derive(Clone, Debug)]
 pub enum Program {
@@ -70,7 +73,8 @@ pub struct Cluster {
 
 impl Cluster {
     /// Creates a cluster without nodes. Nodes that are added get these options (`--name value`),
-    /// and write traces if `traced` is set.
+    /// and write traces if `traced` is set. Unless the options say otherwise, all programs get equal
+    /// settings: no data files, and on Slotproof `cluster-linearizable no`.
     pub fn new(options: &[&str], traced: bool) -> io::Result<Self> {
         let dir = tempfile::Builder::new().prefix("slotproof-").tempdir()?;
         Ok(Self {
@@ -84,8 +88,8 @@ impl Cluster {
         })
     }
 
-    /// Like [`Self::new`], but each node writes the data files that its program writes by default.
-    pub fn with_default_files(options: &[&str]) -> io::Result<Self> {
+    /// Like [`Self::new`], but each node has the default settings of its program.
+    pub fn with_defaults(options: &[&str]) -> io::Result<Self> {
         Ok(Self { files: &[], ..Self::new(options, false)? })
     }
 
@@ -293,7 +297,8 @@ impl Node {
         let mut command = match &self.program {
             Program::Slotproof(path, leading) => {
                 let mut c = Command::new(path);
-                c.args(leading);
+                let has_value = self.files.is_empty() || leading.iter().any(|it| it == ORDINARY[0]);
+                c.args(leading).args(ORDINARY.iter().filter(|_| !has_value));
                 c
             }
             Program::Redis => Command::new("redis-server"),

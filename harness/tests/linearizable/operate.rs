@@ -42,13 +42,12 @@ fn a_plan_knows_the_guarantee_and_its_limits() -> io::Result<()> {
         text.contains("NOT SAFE") && text.contains("gives the guarantee") && !text.contains(GUARANTEE),
         "{text}"
     );
-    for command in ["plan", "cluster"] {
-        let text = said(&format!(
-            "{command} {reshard} --migration key-by-key{}",
-            if command == "plan" { "" } else { " --yes" }
-        ));
-        assert!(text.contains("only by hand-over"), "{text}");
+    for by in ["slotproof", "redis-cli"] {
+        let text = said(&format!("plan {reshard} --migration key-by-key --by {by}"));
+        assert!(text.contains("theorem of the split") && !text.contains("NOT SAFE"), "{text}");
     }
+    let text = said(&format!("cluster {} --migration key-by-key --yes", reshard.replace("0-9", "10-19")));
+    assert!(text.contains("SAFE against") && text.contains("[OK]"), "{text}");
 
     rig.node(3).ask("CONFIG SET cluster-linearizable no")?;
     rig.network.isolate(&[3]);

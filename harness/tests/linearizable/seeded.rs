@@ -13,6 +13,7 @@ use crate::support::{redis_8, valkey};
 
 fn plan(shape: Shape, faults: &[Fault], seed: u64, (rounds, clusters): (u64, u8)) -> Plan {
     Plan {
+        keeps_appendfsync: false,
         seed,
         rounds,
         time: Duration::from_secs(3000),

@@ -221,7 +221,7 @@ fn a_takeover_that_undoes_a_call_loses_no_key_of_a_later_one() -> io::Result<()>
 #[test]
 #[ignore = "needs redis-cli 7.0"]
 fn redis_cli_creates_grows_and_shrinks_a_cluster() -> io::Result<()> {
-    let mut cluster = Cluster::with_default_files(&["--cluster-linearizable", "yes"])?;
+    let mut cluster = Cluster::with_defaults(&[])?;
     (0..4).try_for_each(|_| cluster.add(&slotproof()).map(drop))?;
     let [a, b, c, new] = [0, 1, 2, 3].map(|at| cluster.nodes[at].address());
     let cli = |line: String| {

@@ -13,7 +13,7 @@ use crate::support::{LIMIT, done, key_of, slotproof, tool};
 /// Only the test replaces a master.
 fn ordinary() -> io::Result<(Cluster, usize)> {
     let options = ["--cluster-replica-no-failover", "yes", "--repl-diskless-sync-delay", "0"];
-    let mut cluster = Cluster::with_default_files(&options)?;
+    let mut cluster = Cluster::with_defaults(&options)?;
     (0..6).try_for_each(|_| cluster.add(&slotproof()).map(drop))?;
     let addresses = Vec::from_iter(cluster.nodes.iter().map(|node| node.address()));
     let words =
@@ -99,7 +99,7 @@ fn a_replaced_master_keeps_the_writes_that_its_successor_lacks() -> io::Result<(
     let audit = run(&tool().to_string_lossy(), &["audit", &cluster.nodes[0].address()], "", LIMIT)?;
     assert!(audit.status.code() == Some(1) && audit.stdout.contains("kept-writes"), "{}", audit.text());
 
-    let mut spare = Cluster::with_default_files(&[])?;
+    let mut spare = Cluster::with_defaults(&[])?;
     spare.add(&slotproof())?;
     spare.form(1)?;
     let kept = tempfile::tempdir()?;

@@ -57,7 +57,9 @@ const HIDDEN: [(&str, &str); 9] = [
 ];
 
 /// Findings that come from INFO, CLUSTER INFO or the list of jobs alone. The tests of their subjects cause them.
-const OF_OTHER_REPLIES: [&str; 11] = [
+const OF_OTHER_REPLIES: [&str; 13] = [
+    "without-guarantee",
+    "accepted-loss",
     "kept-writes",
     "shard-stopped",
     "not-linearizable",

@@ -29,6 +29,12 @@ pub(crate) fn slotproof() -> Program {
     Program::Slotproof(PathBuf::from(tool()), vec!["node".into()])
 }
 
+/// Like [`slotproof`], with linearizable shards, as a user gets them.
+pub(crate) fn with_default_guarantee() -> Program {
+    let words = ["node", "--cluster-linearizable", "auto"].map(String::from);
+    Program::Slotproof(PathBuf::from(tool()), words.into())
+}
+
 /// Like [`slotproof`], with the rules of Redis 7.0.
 pub(crate) fn with_rules_of_redis() -> Program {
     let words = ["node", "--cluster-rules", "redis_7_0"].map(String::from);

@@ -79,7 +79,7 @@ fn upgraded(options: &[&str]) -> io::Result<(Site, Application)> {
         }
         assert!(site.cluster.nodes[at].terminate()?.success());
         site.cluster.nodes[at].restart_as(&slotproof())?;
-        site.await_health()?;
+        site.await_audit(" --fail-on error")?;
         application.check()?;
     }
     SMALL.verify(&mut site.client()?)?;
@@ -91,6 +91,7 @@ fn upgraded(options: &[&str]) -> io::Result<(Site, Application)> {
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_cluster_of_0_1_3_is_upgraded_under_load_and_then_survives_an_outage() -> io::Result<()> {
     let (mut site, application) = upgraded(&[])?;
+    site.cluster.wait("all are members", |all| all.all(|it| Ok(it.info("cluster_view_ready")? == "1")))?;
     survives_an_outage(&mut site, &application, [0, 1, 2, 3, 4, 5])
 }
 

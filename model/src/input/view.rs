@@ -10,7 +10,7 @@ use crate::vocabulary::view_call::{Call, Plan, Resignation, Ticket};
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]
 pub enum Input {
-    /// `cluster-linearizable` has this value.
+    /// `cluster-linearizable` is `yes` or `no`.
     Wanted(bool),
     /// The node has loaded its files, and made them durable. Only [`Self::Loaded`] comes before this.
     Started(Files),
@@ -46,6 +46,15 @@ pub enum Input {
     },
     /// A peer has asked how far the data goes. It goes up to here.
     Reaches(Progress),
+    /// `cluster-linearizable` is `auto`.
+    Auto,
+    /// A command waits that moves a slot between this node and that master, and only one of them has views. With
+    /// `None` it has gone.
+    Moves(Option<NodeId>),
+    /// No member is left, and the node is to lead a ballot in which this copy becomes the only one.
+    AcceptsLoss(Member),
+    /// An operator has taken note of the accepted losses.
+    ClearsLosses,
 }
 
 impl Input {
@@ -54,8 +63,14 @@ impl Input {
         match self {
             Self::Resigns(Some(Resignation::Leaves)) => Some(Self::Resigns(None)),
             Self::AsksForOwners(true) => Some(Self::AsksForOwners(false)),
+            Self::Moves(Some(_)) | Self::Called(_, Call::Moves) => Some(Self::Moves(None)),
             _ => None,
         }
+    }
+
+    /// Whether the node leads a ballot with it.
+    pub(crate) fn begins_ballot(&self) -> bool {
+        matches!(self, Self::Stand(..) | Self::AcceptsLoss(_))
     }
 }
 

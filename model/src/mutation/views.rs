@@ -54,4 +54,10 @@ pub enum Mistake {
     TakeoverKeepsMovedSlots,
     /// A replica shows its data although it is no member, or does not read its master's stream.
     OutsiderShowsData,
+    /// With `auto`, a shard accepts a loss although a member is only down.
+    LossBesideDownMember,
+    /// With `auto`, the node with the oldest data goes on after a loss.
+    LossTakesOldData,
+    /// With `auto`, a shard keeps its views beside a replica without the setting.
+    IgnoresPlainReplica,
 }

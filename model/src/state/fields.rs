@@ -101,6 +101,8 @@ node_state! {
         views: Option<Box<super::views::Views>>, since 21 => kept;
         /// How far the files of the members of my view go.
         comparison: Option<Box<super::views::Comparison>>, since 22 => kept;
+        /// Present while the node has `cluster-linearizable auto`.
+        auto: Option<Box<super::views::Auto>>, since 22 => kept;
     }
 
     // Traces and digests leave these out. They have their default values in a new node.

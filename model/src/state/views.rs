@@ -9,7 +9,7 @@ use crate::types::id::{Epoch, NodeId};
 use crate::types::slot::SlotSet;
 use crate::vocabulary::ballot::{Lead, Proposal};
 use crate::vocabulary::job::JobName;
-use crate::vocabulary::view::{Member, View};
+use crate::vocabulary::view::{Member, Stamp, View};
 use crate::vocabulary::view_call::{Plan, Report, Resignation, Status};
 
 /// All that a node remembers of views. A node that has never heard of one has none of this.
@@ -81,7 +81,7 @@ pub(crate) struct Founding {
     pub(crate) consenting: BTreeSet<NodeId>,
 }
 
-/// What other nodes have told me before a TAKEOVER.
+/// What other nodes have told me before a TAKEOVER, or before my shard accepts a loss.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Inquiry {
@@ -131,12 +131,61 @@ pub(crate) struct Restart {
     pub(crate) is_proven: bool,
 }
 
+/// What a node remembers for `cluster-linearizable auto`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub(crate) struct Auto {
+    /// Present from my start until I read the stream of a master, or go on as a member.
+    pub(crate) remains: Option<Remains>,
+    /// How often my shard has accepted a loss since an operator has cleared this number.
+    pub(crate) losses: u64,
+
+    // A restart loses the other fields.
+    /// How far the loaded files go, until the start has judged them.
+    pub(crate) loaded: Option<Progress>,
+    /// The master without views with which a waiting command moves a slot.
+    pub(crate) mover: Option<NodeId>,
+    pub(crate) salvage: Option<Salvage>,
+}
+
+/// What the files of a node had at its start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub(crate) struct Remains {
+    pub(crate) reach: Option<Progress>,
+    /// Whether other files have all that the copy has confirmed. An operator may bring them back.
+    pub(crate) lacks_files: bool,
+}
+
+/// My part in going on after a view whose members have all lost their copies.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub(crate) struct Salvage {
+    pub(crate) of: Stamp,
+    pub(crate) inquiry: Inquiry,
+    /// Present once I have saved the slots that I would take. It says whether I have keys.
+    pub(crate) has_keys: Option<bool>,
+    /// The copy that my ballot proposes.
+    pub(crate) heir: Option<Member>,
+}
+
+fn reach(progress: Option<Progress>) -> Option<(u64, u64)> {
+    progress.map(|it| (it.history, it.offset))
+}
+
+impl Digested for Box<Auto> {
+    fn add_to(&self, h: &mut Hash) {
+        (self.remains.map(|it| (reach(it.reach), it.lacks_files)), (self.losses, self.mover)).add_to(h);
+        self.salvage.as_ref().map(|it| (it.has_keys, it.heir.map(|it| it.node))).add_to(h);
+    }
+}
+
 impl Digested for Box<Comparison> {
     fn add_to(&self, h: &mut Hash) {
-        let reach = |it: Option<Progress>| it.map(|it| (it.history, it.offset));
         self.restart.map(|it| (reach(it.reach), it.is_proven)).add_to(h);
         for (id, it) in &self.reports {
             ((*id, (it.of.shard, it.of.number)), (reach(it.reach), it.has_restarted)).add_to(h);
+            it.offer.iter().for_each(|it| ((it.copy, it.has_keys), reach(it.reach)).add_to(h));
         }
         self.askers.add_to(h);
     }

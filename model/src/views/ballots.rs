@@ -1,7 +1,7 @@
 //! The choice of the next view: one instance of Paxos among the voters of the current one.
 //!
 //! Only a member leads a ballot, and it proposes itself as the master. Its promise ends its confirmations, so
-//! the old master answers nothing that it lacks.
+//! the old master answers nothing that it lacks. `loss.rs` has the one exception.
 
 use super::state::MAX_SHARDS;
 use super::view::MAX_MEMBERS;
@@ -18,7 +18,8 @@ impl NodeState {
     /// Begins a ballot above all that I know. My stream has the offset `fence`.
     pub(super) fn stand(&mut self, mut plan: Plan, fence: i64, cx: &mut StepContext<'_>) {
         let (me, views) = (self.me, self.views_mut().clone());
-        let may_stand = self.is_member() || mistake!(views, OutsiderStands) && views.copy != 0;
+        let is_lax = mistake!(views, OutsiderStands) && views.copy != 0;
+        let may_stand = self.is_member() || self.view_of_heir().is_some() || is_lax;
         // A successor in doubt would hold the moving slots, and could claim them above the epoch of their move.
         if !may_stand || self.awaits_comparison() || !self.is_master() && self.awaits_outcome(cx) {
             return;
@@ -160,6 +161,9 @@ impl NodeState {
     }
 
     fn next_view(&self, view: &View, standing: &Standing) -> Option<View> {
+        if self.auto.is_some() && !self.is_member() {
+            return self.view_of_heir();
+        }
         let stamp = Stamp { number: view.stamp.number.checked_add(1)?, ..view.stamp };
         let epoch = if self.leads_view() { view.epoch } else { self.max_epoch().max(view.epoch).next()? };
         let stays = |it: &Member| {
@@ -217,6 +221,7 @@ impl NodeState {
         if self.views_mut().shard != Some(shard) {
             return;
         }
+        old.into_iter().for_each(|(before, _)| self.note_loss(before, &view));
         let (leads, is_sole, is_unproven) = (self.leads_view(), self.is_sole_member(), self.is_unproven());
         let views = self.views_mut();
         // I have proposed this view before my restart.
@@ -234,7 +239,9 @@ impl NodeState {
         self.routes_changed();
         // A new node ends the shard of its own when it becomes a replica.
         if !view.is_last || view.master.node != self.me || self.myself().slot_count > 0 {
-            self.log_about_view(view.in_words());
+            let returns = view.is_last && self.auto.is_some() && self.myself().slot_count > 0;
+            let more = if returns { " It is so again when each node has cluster-linearizable." } else { "" };
+            self.log_about_view(view.in_words() + more);
         }
     }
 }

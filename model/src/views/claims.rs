@@ -39,25 +39,34 @@ impl NodeState {
         pin == Pin::Firm || pin == Pin::Absent && self.peers.len() == 1
     }
 
-    /// Returns the node without views, if a command moves slots between such a node and a linearizable shard.
-    pub(crate) fn unfit_for_move(&self, command: &Command) -> Option<NodeId> {
+    /// Whether a peer and I are masters, and only one of us has views.
+    pub(super) fn is_unlike_master(&self, peer: NodeId) -> bool {
+        let are_masters = self.is_master() && self.peer(&peer).is_some_and(|it| it.is_master());
+        are_masters && peer != self.me && self.lacks_view_beside(peer).is_some()
+    }
+
+    /// Returns the other master of a command that moves slots, if only one of us has views.
+    pub(super) fn unlike_mover(&self, command: &Command) -> Option<NodeId> {
         let Command::SetSlot { slots, action } = command else { return None };
-        let lacks_view = |id: NodeId| {
-            self.peer(&id).filter(|peer| peer.is_master() && id != self.me && self.is_master())?;
-            self.lacks_view_beside(id)
-        };
-        let of_slot = |slot: &Slot| match action {
-            SetSlot::Importing(Ok(peer)) | SetSlot::Migrating(Ok(peer)) => lacks_view(*peer),
+        let peer = |slot: &Slot| match action {
+            SetSlot::Importing(Ok(peer)) | SetSlot::Migrating(Ok(peer)) => Some(*peer),
             SetSlot::Node(Ok(heir)) => match self.owner(*slot)?.id {
-                owner if owner == self.me => lacks_view(*heir),
-                owner => lacks_view(owner).filter(|_| *heir == self.me),
+                owner if owner == self.me => Some(*heir),
+                owner => (*heir == self.me).then_some(owner),
             },
             _ => None,
         };
+        slots.iter().filter_map(peer).find(|peer| self.is_unlike_master(*peer))
+    }
+
+    /// Returns the node without views, if a command moves slots between such a node and a linearizable shard.
+    pub(crate) fn unfit_for_move(&self, command: &Command) -> Option<NodeId> {
+        let Command::SetSlot { slots, action } = command else { return None };
         let has_consented = *action != SetSlot::Stable
             && self.shard_view().is_none()
             && slots.iter().any(|slot| self.has_consented_for(*slot));
-        slots.iter().find_map(of_slot).or(has_consented.then_some(self.me))
+        let unlike = self.unlike_mover(command).and_then(|peer| self.lacks_view_beside(peer));
+        unlike.or(has_consented.then_some(self.me))
     }
 
     /// Whether a node without views is about to get them.

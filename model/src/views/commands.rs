@@ -8,16 +8,24 @@ use crate::note::Note;
 use crate::protocol::step::StepContext;
 use crate::state::NodeState;
 use crate::state::views::Inquiry;
-use crate::types::id::NodeId;
+use crate::types::id::{Epoch, NodeId};
 use crate::types::slot::{Slot, SlotSet};
 use crate::vocabulary::command::{Command, Failover};
 use crate::vocabulary::handover::Outcome;
 use crate::vocabulary::job::Role;
-use crate::vocabulary::view::{Stamp, View};
+use crate::vocabulary::view::{Member, Stamp, View};
 use crate::vocabulary::view_call::{Call, Resignation};
 
 /// A TAKEOVER raises the bits of a view's number from this one on, so it is above all that ballots have chosen.
 pub(super) const TAKEOVERS: u32 = 48;
+
+/// Returns the view in which a copy is the only member, although it may lack writes. Its number is above all that
+/// ballots of the members can choose, and `tag` tells two such views apart.
+pub(super) fn view_after_loss(view: &View, tag: u16, epoch: Epoch, heir: Member) -> Option<View> {
+    let above = ((view.stamp.number >> TAKEOVERS) + 1).checked_mul(1 << TAKEOVERS)?;
+    let number = above | u64::from(tag) << (TAKEOVERS - 16) | 1;
+    Some(View::alone(Stamp { number, ..view.stamp }, epoch.max(view.epoch).next()?, heir))
+}
 
 impl NodeState {
     /// Whether a command takes me out of my shard.
@@ -49,16 +57,14 @@ impl NodeState {
         config: &Config,
         keys: &dyn Keyspace,
     ) -> Option<Input> {
-        let (views, view) = (self.views.as_ref()?, self.shard_view()?);
+        let views = self.views.as_ref()?;
+        if let Some(input) = self.unlike_mover(command).and_then(|peer| self.view_input_before_move(peer)) {
+            return Some(input);
+        }
+        self.shard_view()?;
         if *command == Command::Failover(Failover::Takeover) && self.may_take_over().is_ok() {
-            let may_answer = |id: &NodeId| {
-                self.status_of(id).is_some() || view.voters.contains(id) || self.view_of(*id).is_some()
-            };
-            let has_heard = |it: &Inquiry| {
-                self.others().iter().all(|id| it.heard.contains(id) || !self.reaches(id) || !may_answer(id))
-            };
-            let is_ready =
-                views.inquiry.as_ref().is_some_and(has_heard) && (views.copy != 0 || !views.is_wanted);
+            let has_heard = views.inquiry.as_ref().is_some_and(|it| self.has_heard_all(it));
+            let is_ready = has_heard && (views.copy != 0 || !views.is_wanted);
             return (!is_ready).then_some(Input::AsksForOwners(true));
         }
         let waits = self.leaves_with(command) && self.is_member() && !self.is_sole_member();
@@ -144,20 +150,32 @@ impl NodeState {
         }
     }
 
+    pub(super) fn new_inquiry(&self) -> Inquiry {
+        Inquiry { heard: Default::default(), number: 0, elsewhere: SlotSet::new(self.slot_count()) }
+    }
+
     pub(super) fn ask_for_owners(&mut self, goes_on: bool) {
-        let (Some(shard), elsewhere) = (self.views_mut().shard, SlotSet::new(self.slot_count())) else {
-            return;
-        };
-        let inquiry = &mut self.views_mut().inquiry;
-        if !goes_on {
-            *inquiry = None;
-            return;
+        if self.views_mut().shard.is_some() {
+            let inquiry =
+                goes_on.then(|| self.views_mut().inquiry.take().unwrap_or_else(|| self.new_inquiry()));
+            inquiry.iter().for_each(|inquiry| self.ask_unheard(inquiry));
+            self.views_mut().inquiry = inquiry;
         }
-        let heard =
-            inquiry.get_or_insert(Inquiry { heard: Default::default(), number: 0, elsewhere }).heard.clone();
-        for id in self.others().into_iter().filter(|id| !heard.contains(id)) {
+    }
+
+    pub(super) fn ask_unheard(&mut self, inquiry: &Inquiry) {
+        let Some(shard) = self.views_mut().shard else { return };
+        for id in self.others().into_iter().filter(|id| !inquiry.heard.contains(id)) {
             self.call_about_view(id, Call::AskOwners(shard));
         }
+    }
+
+    /// Whether each node within reach has answered, unless it may know nothing of views.
+    pub(super) fn has_heard_all(&self, inquiry: &Inquiry) -> bool {
+        let votes = |id: &NodeId| self.shard_view().is_some_and(|view| view.voters.contains(id));
+        let may_answer =
+            |id: &NodeId| self.status_of(id).is_some() || votes(id) || self.view_of(*id).is_some();
+        self.others().iter().all(|id| inquiry.heard.contains(id) || !self.reaches(id) || !may_answer(id))
     }
 
     /// Returns the slots that may belong to other shards than this one, by my copy, my records and my table.
@@ -190,28 +208,28 @@ impl NodeState {
 
     pub(super) fn read_owners(&mut self, from: NodeId, of: Stamp, elsewhere: &SlotSet) {
         let Ok(elsewhere) = self.own_sized(elsewhere) else { return };
-        let views = self.views_mut();
-        if let Some(inquiry) = views.inquiry.as_mut().filter(|_| views.shard == Some(of.shard)) {
+        let note = |inquiry: &mut Inquiry| {
             inquiry.heard.insert(from);
             inquiry.number = inquiry.number.max(of.number);
             elsewhere.iter().for_each(|slot| _ = inquiry.elsewhere.insert(slot));
+        };
+        if self.views_mut().shard == Some(of.shard) {
+            self.views_mut().inquiry.iter_mut().for_each(note);
+            self.salvage_mut()
+                .filter(|it| it.has_keys.is_none())
+                .into_iter()
+                .for_each(|it| note(&mut it.inquiry));
         }
     }
 
-    /// TAKEOVER makes me the sole member without a ballot, which accepts that writes may be lost. I take no slot
-    /// that another shard may have, so I need the answers of each other shard or of most nodes.
-    fn take_shard_over(&mut self, cx: &mut StepContext<'_>) -> Result<(), Box<str>> {
-        self.may_take_over()?;
-        let inquiry = self.views_mut().inquiry.take();
-        let (Some(views), Some(view)) = (self.views.as_deref(), self.shard_view()) else { return Ok(()) };
-        let Some(Inquiry { heard, number, elsewhere }) = inquiry else {
-            return Err(
-                "TAKEOVER has to ask the other nodes, so it can't run in a transaction or a script".into()
-            );
-        };
-        if views.copy == 0 {
-            return Err("This node needs cluster-linearizable yes, and a complete append-only file".into());
-        }
+    /// Returns the slots that I take if I replace all members. I take none that another shard may have, so I need
+    /// the answers of each other shard or of most nodes.
+    pub(super) fn slots_after_loss(
+        &self,
+        Inquiry { heard, elsewhere, .. }: &Inquiry,
+    ) -> Result<SlotSet, Box<str>> {
+        let mut slots = SlotSet::new(self.slot_count());
+        let (Some(views), Some(view)) = (self.views.as_deref(), self.shard_view()) else { return Ok(slots) };
         let has_answered = |master: &NodeId| heard.iter().any(|id| self.top_master(id) == *master);
         let masters = views.live().filter(|it| it.stamp.shard != view.stamp.shard).map(|it| it.master.node);
         let silent = masters.filter(|id| self.peer(id).is_some()).find(|id| !has_answered(id));
@@ -222,22 +240,30 @@ impl NodeState {
             .into());
         }
         let of_table = self.peer(&view.master.node).map(|peer| &peer.slots);
-        let mut slots = SlotSet::new(self.slot_count());
         let has_left = |slot: &Slot| elsewhere.contains(*slot) && !mistake!(views, TakeoverKeepsMovedSlots);
         for slot in
             of_table.into_iter().chain(&views.slots).flat_map(SlotSet::iter).filter(|slot| !has_left(slot))
         {
             slots.insert(slot);
         }
-        // Bits of my name tell two takeovers from one view apart.
-        let tag = u64::from(crate::crc16(self.me.as_bytes())) << (TAKEOVERS - 16);
-        let number = ((number.max(view.stamp.number) >> TAKEOVERS) + 1)
-            .checked_mul(1 << TAKEOVERS)
-            .map(|it| it | tag | 1);
-        let (Some(number), Some(epoch)) = (number, self.max_epoch().max(view.epoch).next()) else {
-            return Err("There is no greater view".into());
-        };
-        let view = View::alone(Stamp { number, ..view.stamp }, epoch, self.own_copy());
+        Ok(slots)
+    }
+
+    /// TAKEOVER makes me the sole member without a ballot, which accepts that writes may be lost.
+    fn take_shard_over(&mut self, cx: &mut StepContext<'_>) -> Result<(), Box<str>> {
+        self.may_take_over()?;
+        let inquiry = self.views_mut().inquiry.take();
+        let Some(mut view) = self.shard_view().cloned() else { return Ok(()) };
+        let inquiry = inquiry
+            .ok_or("TAKEOVER has to ask the other nodes, so it can't run in a transaction or a script")?;
+        if !self.has_named_copy() {
+            return Err("This node needs cluster-linearizable, and a complete append-only file".into());
+        }
+        let slots = self.slots_after_loss(&inquiry)?;
+        view.stamp.number = view.stamp.number.max(inquiry.number);
+        let tag = crate::crc16(self.me.as_bytes()).max(1);
+        let view = view_after_loss(&view, tag, self.max_epoch(), self.own_copy())
+            .ok_or("There is no greater view")?;
         cx.out.push(Effect::Log(Note::TakesOver));
         self.views_mut().slots = Some(slots);
         self.announce_view(view, cx);

@@ -37,6 +37,7 @@ impl NodeState {
             views.boot = Some(0);
             self.save_fsync();
         }
+        self.auto.iter_mut().for_each(|auto| auto.loaded = reach);
         if self.is_member() && !self.is_sole_member() {
             let earlier = self.restart().unwrap_or(Restart { reach, is_proven });
             self.comparison_mut().restart =
@@ -80,6 +81,7 @@ impl NodeState {
     pub(super) fn ask_for_reports(&mut self) {
         let mut asked = self.nodes_to_ask_for_weights();
         asked.extend(self.restart().and(self.shard_view()).into_iter().flat_map(|it| self.other_copies(it)));
+        asked.extend(self.bidders().into_iter().flatten());
         asked.into_iter().for_each(|id| self.call_about_view(id, Call::AskReach));
     }
 
@@ -101,6 +103,7 @@ impl NodeState {
             of: self.shard_view().map(View::stamp).unwrap_or_default(),
             reach: self.restart().map_or(reach, |it| it.reach).filter(|_| self.is_member()),
             has_restarted: self.restart().is_some(),
+            offer: self.offer(reach),
         }
     }
 

@@ -39,9 +39,10 @@ impl NodeState {
             (Some(master), _) => format!("its master {master}"),
             _ if self.own_copy().copy == 0 => "its append-only file".into(),
             _ if self.has_change_under_way() => "the end of a move or of a failover".into(),
-            _ if self.myself().slot_count == 0 => return None,
+            _ if self.myself().slot_count == 0 && !self.would_give_views_up() => return None,
             (_, Some(id)) => format!("node {id}, which is out of reach or lacks the setting"),
             _ if self.peers.iter().any(|peer| peer.in_handshake()) => "the end of a handshake".into(),
+            _ if self.would_give_views_up() => "the end of a move".into(),
             _ => return None,
         })
     }

@@ -32,18 +32,22 @@ pub(super) fn between_unlike_shards(without: NodeId) -> String {
 
 impl NodeState {
     /// Keeps the name of my copy only if the files have all that it has confirmed.
-    pub(super) fn judge_files(&mut self, files: Files) {
+    pub(super) fn judge_files(&mut self, files: Files, config: &Config) {
         let views = self.views_mut();
         let has_power = views.boot.is_none_or(|boot| boot != 0 && boot == files.boot);
         let is_whole = files.copy == views.copy
             && !files.are_old
             && (has_power || mistake!(views, NameSurvivesPowerLoss));
-        if views.copy != 0 && !is_whole {
+        let (is_lost, has_slots) =
+            (views.copy != 0 && !is_whole, views.slots.as_ref().is_some_and(|it| !it.is_empty()));
+        if is_lost {
             // The slots stay, so that a master that has lost its copy can say why it does not serve them.
             let slots = views.slots.take();
             views.give_copy_up();
             let was_member = self.shard_view().is_some_and(|view| view.names(self.me));
-            self.views_mut().slots = slots.filter(|_| self.is_master());
+            let is_heir =
+                self.auto.is_some() && self.shard_view().is_some_and(|it| it.master.node == self.me);
+            self.views_mut().slots = slots.filter(|_| self.is_master() || is_heir);
             self.save_fsync();
             if was_member {
                 let why = match (has_power, files.are_old) {
@@ -56,6 +60,7 @@ impl NodeState {
                 ));
             }
         }
+        self.note_remains(is_lost && has_power && has_slots, config);
         if self.leads_view() && !self.is_sole_member() && !mistake!(self.views_mut(), RestartedMasterStays) {
             self.views_mut().resignation = Some(Resignation::Restarted);
         }

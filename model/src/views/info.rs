@@ -73,10 +73,10 @@ impl NodeState {
     fn obstacle_to_membership(&self) -> Option<&'static str> {
         self.shard_view().filter(|_| !self.is_member() && !self.is_master())?;
         match self.wants_views() {
-            false => Some("cluster-linearizable yes at this node"),
+            false => Some("cluster-linearizable at this node"),
             true => self
                 .joins_for_failover()
-                .then_some("a third node with cluster-linearizable yes, which has to vote"),
+                .then_some("a third node with cluster-linearizable, which has to vote"),
         }
     }
 
@@ -93,6 +93,7 @@ impl NodeState {
         };
         let mut fields = vec![("linearizable", state.to_owned())];
         fields.push(("view_is_wanted", u8::from(self.wants_views()).to_string()));
+        fields.extend(self.auto.is_some().then(|| ("view_is_auto", "1".to_owned())));
         if let Some(view) = view {
             fields.push(("view", view.stamp.number.to_string()));
             fields.push(("view_members", names(view.members().map(|member| member.node))));
@@ -102,6 +103,8 @@ impl NodeState {
         }
         fields.extend(self.joins_for_failover().then(|| ("view_joins_for_failover", "1".to_owned())));
         fields.push(("view_ready", u8::from(self.is_ready(is_current)).to_string()));
+        let losses = self.accepted_losses();
+        fields.extend((losses > 0).then(|| ("view_losses", losses.to_string())));
         let waits_for = waits_for.or_else(|| self.obstacle_to_membership().map(String::from));
         fields.extend(waits_for.map(|what| ("view_waits_for", what)));
         if let Some((stop, _)) = self.stop_for_clients() {

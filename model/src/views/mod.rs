@@ -13,6 +13,7 @@
 //! | `status.rs`, `first.rs` | how views spread, and how a shard gets its first one |
 //! | `guards.rs`, `commands.rs` | what the bus, hand-overs and operators may do |
 //! | `claims.rs`, `shards.rs` | what the [split](crate::split) needs: when a claim may change, and the other shards |
+//! | `auto.rs`, `loss.rs` | when `cluster-linearizable auto` gives the guarantee up, and when it accepts a loss |
 //! | `stop.rs`, `info.rs` | why a shard does not serve, and what CLUSTER INFO shows |
 //! | `watch.rs` | when a node leads a ballot. Only progress depends on it |
 //!
@@ -33,6 +34,7 @@ macro_rules! mistake {
     }};
 }
 
+mod auto;
 mod ballots;
 mod claims;
 mod commands;
@@ -41,6 +43,7 @@ mod first;
 mod gate;
 mod guards;
 mod info;
+mod loss;
 #[cfg(feature = "check")]
 mod probe;
 mod roles;
@@ -54,12 +57,13 @@ mod view;
 mod voters;
 mod watch;
 
+pub use auto::Setting;
 pub use gate::{Confirmation, Confirmer, Duty, Gate};
 pub use guards::joins_at_once;
 pub use info::Membership;
-#[cfg(feature = "check")]
-pub(crate) use probe::Vote;
 pub use watch::{Facts, Feed, Watch};
+#[cfg(feature = "check")]
+pub(crate) use {loss::follows_loss, probe::Vote};
 
 pub use crate::effect::view::Effect;
 pub use crate::input::view::{Files, Input};

@@ -43,6 +43,11 @@ impl NodeState {
         self.views.as_ref().and_then(|views| views.standing.as_ref()).map_or(&[], |it| &it.plan.adds)
     }
 
+    /// Whether the files of my last start do not say how far they go.
+    pub(crate) fn has_unknown_remains(&self) -> bool {
+        self.auto.as_ref().and_then(|auto| auto.remains).is_some_and(|it| it.reach.is_none())
+    }
+
     pub(crate) fn has_boot_id(&self) -> bool {
         self.views.as_ref().is_some_and(|views| views.boot.is_some())
     }

@@ -54,6 +54,7 @@ impl NodeState {
         }
         self.forget_what_has_ended();
         self.tidy_comparison();
+        self.tidy_loss();
         self.note_stop();
     }
 
@@ -199,6 +200,7 @@ impl NodeState {
         let (shard, master) = (view.stamp.shard, view.master.node);
         let (true, Ok(slots)) = (self.myself().master == Some(master), self.own_sized(slots)) else { return };
         self.learn_view(view.clone(), cx);
+        self.forget_remains();
         let views = self.views_mut();
         if views.shard != Some(shard) {
             if views.records.get(&shard).is_none_or(|record| record.view.is_last) {

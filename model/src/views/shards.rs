@@ -69,19 +69,20 @@ impl NodeState {
     /// Whether I know the shard of each node in my table, or that it has no views. A node that
     /// `is_foreign` runs another server.
     pub(crate) fn has_heard_of_all_shards(&self, is_foreign: &dyn Fn(&NodeId) -> bool) -> bool {
-        let has_told = |id: &NodeId| {
-            let is_known =
-                |stamp: &super::Stamp| stamp.number == 0 || self.latest_view(stamp.shard).is_some();
-            self.status_of(id).is_some_and(|status| status.knows.iter().all(is_known))
-        };
         let is_settled = |peer: &Peer| {
             peer.id == self.me
                 || self.linearizable_shard_of(peer.id).is_some()
-                || has_told(&peer.id)
+                || self.has_told_shard(&peer.id)
                 || peer.is_fail() && peer.slot_count == 0
                 || !peer.in_handshake() && is_foreign(&peer.id)
         };
         self.peers.iter().all(is_settled)
+    }
+
+    /// Whether a node has sent its status, and I have the views that this names.
+    pub(super) fn has_told_shard(&self, node: &NodeId) -> bool {
+        let is_known = |stamp: &super::Stamp| stamp.number == 0 || self.latest_view(stamp.shard).is_some();
+        self.status_of(node).is_some_and(|status| status.knows.iter().all(is_known))
     }
 
     /// Returns the one without views, if only one of a peer and me has them.

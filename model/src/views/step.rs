@@ -1,5 +1,6 @@
 //! Gives each input of the views to its rule.
 
+use super::Setting;
 use crate::input::view::Input;
 use crate::protocol::step::StepContext;
 use crate::state::NodeState;
@@ -12,14 +13,14 @@ impl NodeState {
             return;
         }
         match input {
-            Input::Wanted(is_wanted) => {
-                self.views_mut().is_wanted = is_wanted;
-                self.save_fsync();
-                self.others().into_iter().for_each(|id| self.send_status(id, None));
-            }
+            Input::Wanted(is_wanted) => self.take_setting(if is_wanted { Setting::Yes } else { Setting::No }),
+            Input::Auto => self.take_setting(Setting::Auto),
+            Input::Moves(peer) => self.note_mover(peer),
+            Input::AcceptsLoss(heir) => self.stand_for(heir, cx),
+            Input::ClearsLosses => self.clear_losses(),
             Input::Loaded { reach, is_cut } => self.note_files(reach, is_cut),
             Input::Reaches(reach) => self.answer_askers(Some(reach)),
-            Input::Started(files) => self.judge_files(files),
+            Input::Started(files) => self.judge_files(files, cx.config),
             Input::Named(copy) if !self.has_named_copy() => {
                 self.views_mut().copy = copy;
                 self.save_fsync();
@@ -54,11 +55,13 @@ impl NodeState {
         leads_ballot
             || self.restart().is_some()
             || self.resigns_from().is_some()
+            || self.view_without_members().is_some()
             || self.wants_views() && self.is_master() && self.shard_view().is_none()
     }
 
     fn tend_views(&mut self, random: u64, cx: &mut StepContext<'_>) {
         self.tend_first_view(random, cx);
+        self.tend_loss(cx);
         self.ask_voters();
         self.ask_for_reports();
         if self.resigns_from().is_some() {
@@ -87,6 +90,7 @@ impl NodeState {
             Call::Withdrawn(shard) => return self.release_consent(from, shard),
             Call::AskReach => return self.note_asker(from),
             Call::Reach(report) => return self.note_report(from, report),
+            Call::Moves => return self.note_mover(self.shard_view().and(Some(from))),
             Call::AskOwners(shard) => Some(self.tell_owners(shard)),
             Call::Owners { of, elsewhere } => return self.read_owners(from, of, &elsewhere),
         };

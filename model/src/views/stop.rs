@@ -70,7 +70,7 @@ impl NodeState {
     }
 
     /// Returns why no member of a view can serve. A master that has resigned may still have its copy.
-    fn lack_of_members(&self, view: &View) -> Option<Stop> {
+    pub(super) fn lack_of_members(&self, view: &View) -> Option<Stop> {
         let has_copy =
             |id: &NodeId| *id != self.me && self.peer(id).is_some() && !self.has_lost_copy(id, view.stamp);
         let left: Vec<NodeId> = view.members().map(|member| member.node).filter(has_copy).collect();

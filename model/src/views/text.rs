@@ -8,7 +8,7 @@
 //! | slots | `0-9,20-20`, or `none` |
 //! | confirmation | `stamp/copy/offset` |
 //! | call | a verb and its fields, with spaces between them |
-//! | saved state | `1/is_wanted/copy/boot/shard/slots`, then `;record=view=promised=ballot=view` for each shard, `;consent=shard=founder=slots`, and `;restart=reach=is_proven` |
+//! | saved state | `1/is_wanted/copy/boot/shard/slots`, then `;record=view=promised=ballot=view` for each shard, `;consent=shard=founder=slots`, `;restart=reach=is_proven`, and `;auto=losses`, which may go on with `=reach=lacks_files` |
 //!
 //! A missing value is `-`.
 
@@ -19,12 +19,12 @@ use super::state::MAX_SHARDS;
 use super::status::MAX_KNOWN;
 use crate::message::Body;
 use crate::state::NodeState;
-use crate::state::views::{Record, Restart, Views};
+use crate::state::views::{Auto, Record, Remains, Restart, Views};
 use crate::text::fields::{fields, optional, or_dash, parse_slots, slots_text};
 use crate::types::files::Progress;
 use crate::types::id::{Epoch, NodeId};
 use crate::vocabulary::view::{Masters, Member, Stamp, View};
-use crate::vocabulary::view_call::{Call, Report, Status};
+use crate::vocabulary::view_call::{Call, Offer, Report, Status};
 
 /// The id of the module messages that carry calls. Other servers and older releases ignore them.
 const MODULE: [u8; 8] = *b"Slotvws\0";
@@ -149,9 +149,13 @@ impl fmt::Display for Call {
             Self::AskOwners(shard) => write!(f, "ASK-OWNERS {shard:x}"),
             Self::Owners { of, elsewhere } => write!(f, "OWNERS {of} {}", slots_text(elsewhere)),
             Self::AskReach => f.write_str("ASK-REACH"),
-            Self::Reach(Report { of, reach, has_restarted }) => {
-                write!(f, "REACH {of} {} {}", or_dash(*reach), u8::from(*has_restarted))
+            Self::Reach(Report { of, reach, has_restarted, offer }) => {
+                write!(f, "REACH {of} {} {}", or_dash(*reach), u8::from(*has_restarted))?;
+                let tell =
+                    |it: &Offer| write!(f, " {:x} {} {}", it.copy, u8::from(it.has_keys), or_dash(it.reach));
+                offer.iter().try_for_each(tell)
             }
+            Self::Moves => f.write_str("MOVES"),
         }
     }
 }
@@ -159,7 +163,11 @@ impl fmt::Display for Call {
 impl Call {
     /// Returns the body of the bus message that carries this call.
     pub fn body(&self) -> Body {
-        let id = if matches!(self, Self::AskReach | Self::Reach(_)) { MODULE_OF_REACH } else { MODULE };
+        let id = if matches!(self, Self::AskReach | Self::Reach(_) | Self::Moves) {
+            MODULE_OF_REACH
+        } else {
+            MODULE
+        };
         Body::Module { id, kind: VERSION, payload: self.to_string().into_bytes().into() }
     }
 
@@ -203,10 +211,20 @@ impl Call {
             ["ASK-OWNERS", shard] => Self::AskOwners(hex(shard)?),
             ["OWNERS", of, slots] => Self::Owners { of: stamp(of)?, elsewhere: parse_slots(slots)? },
             ["ASK-REACH"] => Self::AskReach,
-            ["REACH", of, reach, has_restarted] => Self::Reach(Report {
+            ["MOVES"] => Self::Moves,
+            ["REACH", of, reach, has_restarted, ref offer @ ..] => Self::Reach(Report {
                 of: stamp(of)?,
                 reach: optional(reach, progress)?,
                 has_restarted: flag(has_restarted)?,
+                offer: match offer {
+                    [] => None,
+                    [copy, has_keys, reach] => Some(Offer {
+                        copy: hex(copy)?,
+                        has_keys: flag(has_keys)?,
+                        reach: optional(reach, progress)?,
+                    }),
+                    _ => return None,
+                },
             }),
             _ => return None,
         })
@@ -241,7 +259,11 @@ impl NodeState {
         let restart =
             self.restart().map(|it| format!(";restart={}={}", or_dash(it.reach), u8::from(it.is_proven)));
         let restart = restart.unwrap_or_default();
-        Some(format!("{}views {views}{restart}\n", if has_part { "" } else { "vars " }))
+        let auto = self.auto.as_ref().map_or_default(|auto| {
+            let remains = |it: Remains| format!("={}={}", or_dash(it.reach), u8::from(it.lacks_files));
+            format!(";auto={}{}", auto.losses, auto.remains.map_or_default(remains))
+        });
+        Some(format!("{}views {views}{restart}{auto}\n", if has_part { "" } else { "vars " }))
     }
 
     /// Loads the value of the line that [`Self::saved_views`] has returned.
@@ -249,16 +271,16 @@ impl NodeState {
     /// # Errors
     /// If it is damaged, or of a later version.
     pub fn load_views(&mut self, text: &str) -> Result<(), String> {
-        let (views, restart) =
+        let (views, restart, auto) =
             self.parse_views(text).ok_or("the views are damaged, or of a later version")?;
-        self.views = Some(Box::new(views));
+        (self.views, self.auto) = (Some(Box::new(views)), auto.map(Box::new));
         if restart.is_some() {
             self.comparison_mut().restart = restart;
         }
         Ok(())
     }
 
-    fn parse_views(&self, text: &str) -> Option<(Views, Option<Restart>)> {
+    fn parse_views(&self, text: &str) -> Option<(Views, Option<Restart>, Option<Auto>)> {
         let slots = |text: &str| self.own_sized(&parse_slots(text)?).ok();
         let mut entries = text.split(';');
         let [version, is_wanted, copy, boot, shard, own] = fields(entries.next()?, '/')?;
@@ -270,7 +292,7 @@ impl NodeState {
             slots: optional(own, slots)?,
             ..Views::default()
         };
-        let mut restart = None;
+        let (mut restart, mut auto) = (None, None);
         for entry in entries {
             match entry.splitn(6, '=').collect::<Vec<_>>()[..] {
                 ["consent", shard, founder, own] => {
@@ -279,6 +301,16 @@ impl NodeState {
                 ["restart", reach, is_proven] => {
                     restart =
                         Some(Restart { reach: optional(reach, progress)?, is_proven: flag(is_proven)? });
+                }
+                ["auto", losses, ref remains @ ..] if views.is_wanted => {
+                    let remains = match remains {
+                        [] => None,
+                        [reach, lacks] => {
+                            Some(Remains { reach: optional(reach, progress)?, lacks_files: flag(lacks)? })
+                        }
+                        _ => return None,
+                    };
+                    auto = Some(Auto { losses: losses.parse().ok()?, remains, ..Auto::default() });
                 }
                 ["record", view, promised, ref vote @ ..] => {
                     let mut record =
@@ -294,6 +326,6 @@ impl NodeState {
             }
         }
         (views.records.len() <= MAX_SHARDS && views.shard.is_some() == views.own().is_some())
-            .then_some((views, restart))
+            .then_some((views, restart, auto))
     }
 }

@@ -76,6 +76,8 @@ pub struct Facts<'a> {
     pub gate: &'a Gate,
     /// The readers of the stream.
     pub feeds: &'a [Feed],
+    /// The peers that have answered, and run another server.
+    pub foreign: &'a [NodeId],
 }
 
 /// Something that a master awaits, and since when.
@@ -178,6 +180,11 @@ impl Watch {
                 false => inputs.extend(self.reason_of_replica(core, record, config, facts)),
             }
         }
+        if let Some((heir, record)) = core.best_offer(facts.reach, facts.foreign).zip(views.own()) {
+            let is_free = record.promised == 0 || self.is_overdue(record, facts);
+            inputs
+                .extend((is_free && may_win(core, &record.view, facts)).then_some(Input::AcceptsLoss(heir)));
+        }
         let pause = if core.has_open_calls() { CRON_MS / 2 } else { BETWEEN_ACKS_MS };
         if core.speaks_of_views() && facts.now.saturating_sub(self.last_tended) >= pause {
             self.last_tended = facts.now;
@@ -259,8 +266,7 @@ impl Watch {
             );
             return inputs.extend((now - self.since > CATCH_UP_MS).then_some(Input::Impatient));
         }
-        let mut plan =
-            Plan { is_last: ends_views(core, views, config) && !facts.has_open_split, ..Plan::default() };
+        let mut plan = Plan { is_last: ends_views(core, views, config, facts), ..Plan::default() };
         let has_resigned = |member: &Member| {
             core.peer(&member.node).is_none() || core.has_resigned(&member.node, view.stamp)
         };
@@ -417,15 +423,20 @@ fn is_moving_slots(core: &NodeState) -> bool {
     !core.gives_full_copies() || core.jobs().iter().any(|job| job.stage == Stage::WaitingForPaused)
 }
 
-/// Whether a master wants its last view: no node has the setting, or it has no slot and is about to leave.
-fn ends_views(core: &NodeState, views: &Views, config: &Config) -> bool {
+/// Whether a master wants its last view: no node has the setting, it gives the guarantee up, or it has no slot and
+/// is about to leave.
+fn ends_views(core: &NodeState, views: &Views, config: &Config, facts: &Facts<'_>) -> bool {
     let leaves = views.resignation == Some(Resignation::Leaves)
         || views.next_master.is_some() && config.allow_replica_migration;
     let is_off = |id: &NodeId| {
         core.status_of(id).map_or(core.view_of(*id).is_none(), |it| !it.is_wanted) || !core.reaches(id)
     };
-    let is_unwanted = !views.is_wanted && core.state_ok && core.others().iter().all(is_off);
-    (is_unwanted || leaves && core.myself().slot_count == 0)
+    let is_unwanted =
+        !views.is_wanted && (core.state_ok || core.peers.len() == 1) && core.others().iter().all(is_off);
+    // A master that has resigned may lack what its successor has.
+    let gives_up = views.resignation.is_none() && core.gives_views_up(facts.foreign);
+    (is_unwanted || gives_up || leaves && core.myself().slot_count == 0)
+        && !facts.has_open_split
         && core.jobs().is_empty()
         && core.gives_full_copies()
 }
@@ -470,6 +481,7 @@ mod tests {
                 has_open_split: false,
                 gate,
                 feeds: &[],
+                foreign: &[],
             };
             boot_change(&views, false, &facts)
         };

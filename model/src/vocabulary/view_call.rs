@@ -88,6 +88,8 @@ pub enum Call {
     AskReach,
     /// The answer.
     Reach(Report),
+    /// The sender has no views, and an operator moves a slot between it and the receiver.
+    Moves,
 }
 
 /// How far the data of a node goes.
@@ -100,4 +102,15 @@ pub struct Report {
     pub(crate) reach: Option<Progress>,
     /// Whether it has restarted, and compares too.
     pub(crate) has_restarted: bool,
+    /// Present if it agrees that no member of that view is left, and that the shard accepts the loss.
+    pub(crate) offer: Option<Offer>,
+}
+
+/// The data with which a node could go on after a loss.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub(crate) struct Offer {
+    pub(crate) copy: u64,
+    pub(crate) has_keys: bool,
+    pub(crate) reach: Option<Progress>,
 }

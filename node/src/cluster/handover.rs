@@ -104,10 +104,13 @@ impl Cluster {
             Ok(call) if self.unsaved.is_some() && !is_chosen_view(&call) => {}
             Ok(call) => {
                 self.traced(|t| t.write(Event::Received { link: number, from, frame: frame_hash(frame) }));
-                if matches!(call, JobInput::View(_)) {
-                    server.control.views.wake.notify_one();
+                match call {
+                    JobInput::View(call) => {
+                        server.control.views.wake.notify_one();
+                        self.view_input(server, call);
+                    }
+                    call => _ = self.job_input(server, call),
                 }
-                self.job_input(server, call);
             }
         }
     }

@@ -113,6 +113,13 @@ impl ClusterHook for Hook {
         }
     }
 
+    fn reset_stats(&mut self, server: &mut Server<'_>) {
+        let mut cluster = self.node.borrow_mut();
+        if self.joined.is_some() && cluster.core.accepted_losses() > 0 {
+            cluster.view_input(server, slotproof_model::views::Input::ClearsLosses);
+        }
+    }
+
     fn config_changed(&mut self, server: &mut Server<'_>, names: &[&'static str]) -> Result<(), String> {
         if names.iter().any(|n| n.starts_with("cluster-") || n.starts_with("tls-") || *n == key::PORT.name) {
             let mut cluster = self.node.borrow_mut();
@@ -298,12 +305,17 @@ impl ClusterHook for Hook {
     fn awaits_epochs(&mut self, server: &mut Server<'_>, client: Place, args: Args<'_>) -> bool {
         let words: Vec<&[u8]> = args.from(1).iter().collect();
         // The bus is not served before the node has joined.
-        self.joined == Some(Ok(()))
-            && Command::parse(&words).is_ok_and(|command| {
-                let mut cluster = self.node.borrow_mut();
-                cluster.awaits_view(server, client, &command)
-                    || cluster.awaits_epochs(server, client, &command)
-            })
+        if self.joined != Some(Ok(())) {
+            return false;
+        }
+        let mut cluster = self.node.borrow_mut();
+        let Ok(command) = Command::parse(&words) else {
+            let peers = migration::peers_of_jobs(&words);
+            let input = peers.into_iter().find_map(|peer| cluster.core.view_input_before_move(peer));
+            return cluster.awaits_view(server, client, input);
+        };
+        let input = cluster.core.view_input_before(&command, &cluster.config, &server.core_keys());
+        cluster.awaits_view(server, client, input) || cluster.awaits_epochs(server, client, &command)
     }
 
     fn route_split(

@@ -6,8 +6,8 @@ use std::rc::Rc;
 use slotproof_model::migration::JobInput;
 use slotproof_model::pace::CRON_MS;
 use slotproof_model::shard::commit::HoldClock;
-use slotproof_model::views::{Effect, Facts, Feed, Files, Input, Watch};
-use slotproof_model::{Body, Command, Message, NodeState};
+use slotproof_model::views::{Effect, Facts, Feed, Files, Input, Setting, Watch};
+use slotproof_model::{Body, Message, NodeId, NodeState};
 use tokio::task::spawn_local;
 
 use super::bus::clocks::Millis;
@@ -19,6 +19,8 @@ use crate::engine::{Close, Control, Place, Server, Shared};
 
 /// A command that waits asks again in each cron. After this time without that, its client has gone.
 const WISH_MS: Millis = 5 * CRON_MS;
+/// A move with a shard of the other kind waits this long for a last view.
+const MOVE_MS: Millis = 2000;
 /// The time between two attempts to store a name.
 const NAMING_MS: Millis = 1000;
 
@@ -26,9 +28,9 @@ const NAMING_MS: Millis = 1000;
 #[derive(Debug, Default)]
 pub(super) struct Watching {
     watch: Watch,
-    /// The input that takes back what a waiting command or a shutdown has asked for, and when it is due.
-    wish: Option<(Input, Millis)>,
-    /// The client of that command, and since when it has waited.
+    /// The inputs that take back what waiting commands or a shutdown have asked for, and when each is due.
+    wishes: Vec<(Input, Millis)>,
+    /// The client of such a command, and since when it has waited.
     asker: Option<(u64, Millis)>,
     /// The oldest mark for which output waits, and for how long it has done so while this node ran.
     held: Option<(u64, Millis)>,
@@ -37,14 +39,21 @@ pub(super) struct Watching {
     next_naming: Millis,
 }
 
-/// Lets a start without the directive go on with the views that nodes.conf has.
+/// Lets a start go on with `cluster-linearizable yes`, if nodes.conf has that value.
 pub(super) fn keep_settings(core: &NodeState, control: &mut Control) -> Result<(), StartError> {
     let config = &mut control.config;
-    if core.wants_views() && !config.yes(key::CLUSTER_LINEARIZABLE) {
+    if core.view_setting() == Setting::Yes && config.text(key::CLUSTER_LINEARIZABLE) != "yes" {
         config.put(key::CLUSTER_LINEARIZABLE, b"yes");
-        control.log.notice("cluster-linearizable stays on, until CONFIG SET turns it off at all nodes.");
+        control.log.notice("cluster-linearizable stays on, with the value yes, until CONFIG SET changes it.");
     }
-    config.refusal_of_views().map_or(Ok(()), |why| Err(StartError(why.into())))
+    match config.view_setting().map_err(|why| StartError(why.into()))? {
+        Setting::No if core.shard_view().is_some() && config.text(key::CLUSTER_RULES) != "hardened" => Err(StartError(
+            "This node is part of a linearizable shard. Turn cluster-linearizable off at all nodes before it gets other \
+             cluster-rules"
+                .into(),
+        )),
+        _ => Ok(()),
+    }
 }
 
 /// Tells the core what the start has loaded, and starts the task of the views.
@@ -85,7 +94,8 @@ async fn run(shared: Shared, node: Node) {
 impl Cluster {
     pub(super) fn view_input(&mut self, server: &mut Server<'_>, input: Input) {
         if let Some(end) = input.withdrawal() {
-            self.watching.wish = Some((end, self.now() + WISH_MS));
+            self.watching.wishes.retain(|(earlier, _)| *earlier != end);
+            self.watching.wishes.push((end, self.now() + WISH_MS));
         }
         self.job_input(server, JobInput::View(input));
     }
@@ -121,24 +131,30 @@ impl Cluster {
 
     /// Tells the core the value of `cluster-linearizable`.
     pub(super) fn follow_setting(&mut self, server: &mut Server<'_>) -> Result<(), String> {
-        let is_wanted = server.control.config.yes(key::CLUSTER_LINEARIZABLE);
-        if is_wanted != self.core.wants_views() {
-            self.view_input(server, Input::Wanted(is_wanted));
+        let setting = server.control.config.view_setting()?;
+        if setting != self.core.view_setting() {
+            self.view_input(server, setting.input());
             server.control.views.wake.notify_one();
         }
-        match self.config_fault().filter(|_| is_wanted != self.core.wants_views()) {
+        match self.config_fault().filter(|_| setting != self.core.view_setting()) {
             Some(why) => Err(why),
             None => Ok(()),
         }
     }
 
-    /// Whether a client's command waits for a view, or for what other nodes know. It does so until they
-    /// count as failed.
-    pub(super) fn awaits_view(&mut self, server: &mut Server<'_>, client: Place, command: &Command) -> bool {
+    /// Whether a client's command waits for the result of this input: a view, or what other nodes know. It does so
+    /// until they count as failed.
+    pub(super) fn awaits_view(
+        &mut self,
+        server: &mut Server<'_>,
+        client: Place,
+        input: Option<Input>,
+    ) -> bool {
         let (now, id) = (self.now(), server.control.clients[client].id);
         let since = self.watching.asker.take_if(|(asker, _)| *asker == id).map_or(now, |(_, since)| since);
-        let input = self.core.view_input_before(command, &self.config, &server.core_keys());
-        let Some(input) = input.filter(|_| now - since <= self.node_timeout + WISH_MS) else { return false };
+        let limit =
+            |input: &Input| if let Input::Moves(_) = input { MOVE_MS } else { self.node_timeout + WISH_MS };
+        let Some(input) = input.filter(|input| now - since <= limit(input)) else { return false };
         self.watching.asker.get_or_insert((id, since));
         self.view_input(server, input);
         true
@@ -157,9 +173,8 @@ impl Cluster {
         for ticket in server.control.take_passed_tickets() {
             self.view_input(server, Input::Passed(ticket));
         }
-        if let Some((end, _)) =
-            self.watching.wish.take_if(|(_, due)| *due < now && !server.control.is_ending())
-        {
+        let is_due = |(_, due): &mut (Input, Millis)| *due < now && !server.control.is_ending();
+        for (end, _) in Vec::from_iter(self.watching.wishes.extract_if(.., is_due)) {
             self.watching.asker = None;
             self.view_input(server, end);
         }
@@ -168,7 +183,9 @@ impl Cluster {
         server.hand_over();
         let feeds = feeds(server);
         self.name_copy(server);
-        let facts = self.facts(server, &feeds);
+        let foreign =
+            Vec::from_iter(self.core.peers().iter().map(|it| it.id).filter(|id| self.is_foreign(id)));
+        let facts = Facts { foreign: &foreign, ..self.facts(server, &feeds) };
         for input in self.watching.watch.look(&self.core, &self.config, &facts) {
             if Watch::syncs_before(&input, &self.core, &self.facts(server, &feeds))
                 && server.make_aof_durable()
@@ -198,7 +215,14 @@ impl Cluster {
             has_open_split: control.splits.table.open_slot(&self.core, &server.data.dbs[0]).is_some(),
             gate: &control.commit.gate,
             feeds,
+            foreign: &[],
         }
+    }
+
+    /// Whether a peer has answered without a greeting, and so runs another server.
+    pub(super) fn is_foreign(&self, peer: &NodeId) -> bool {
+        let link = self.links.outbound(peer).and_then(|number| self.links.get(number));
+        link.is_some_and(|it| it.answered > 0) && self.greeted_link(peer).is_none()
     }
 
     /// Names a new copy, or gives its name to an append-only file that has been turned on.

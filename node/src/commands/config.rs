@@ -58,6 +58,7 @@ fn resetstat(call: &mut Call<'_>) {
     (call.control.reclaiming.took, call.control.reclaiming.moved) = Default::default();
     (call.data.hits, call.data.misses) = (0, 0);
     call.data.dbs.iter_mut().for_each(|db| db.reset_stats());
+    call.server().with_cluster(|cluster, server| cluster.reset_stats(server));
     call.reply.ok();
 }
 
@@ -169,7 +170,7 @@ fn try_set(
 
 /// Makes the new values take effect.
 fn apply(call: &mut Call<'_>, changed: &[&'static str]) -> Result<(), (&'static str, String)> {
-    if let Some(why) = call.control.config.refusal_of_views() {
+    if let Err(why) = call.control.config.view_setting() {
         return Err((key::CLUSTER_LINEARIZABLE.name, why.into()));
     }
     call.server().refresh();

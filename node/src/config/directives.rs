@@ -163,7 +163,7 @@ directives! {
     CLUSTER_CONFIG_FILE "cluster-config-file" "" Text "nodes.conf" FIXED USED;
     CLUSTER_DATABASES "cluster-databases" "" Int(1, 1) "1" CHANGES USED;
     CLUSTER_ENABLED "cluster-enabled" "" YesNo "no" FIXED USED;
-    CLUSTER_LINEARIZABLE "cluster-linearizable" "" YesNo "no" CHANGES USED;
+    CLUSTER_LINEARIZABLE "cluster-linearizable" "" Word(&["auto", "yes", "no"]) "auto" CHANGES USED;
     CLUSTER_LINK_SENDBUF_LIMIT "cluster-link-sendbuf-limit" "" Memory(0, i64::MAX) "0" CHANGES USED;
     CLUSTER_MIGRATION_BARRIER "cluster-migration-barrier" "" Int(0, i32::MAX as i64) "1" CHANGES USED;
     CLUSTER_NODE_TIMEOUT "cluster-node-timeout" "" Int(0, i64::MAX) "15000" CHANGES USED;

@@ -3,6 +3,8 @@
 //! Other directives without an effect only cause a warning. These are refused, because the server
 //! would be open while its operator believes it to be closed.
 
+use slotproof_model::views::Setting;
+
 use super::{Config, DIRECTIVES, Directive, LATER_DIRECTIVES, key, later};
 
 impl Config {
@@ -26,10 +28,17 @@ impl Config {
 }
 
 impl Config {
-    /// Returns why `cluster-linearizable` can't have its value.
-    pub(crate) fn refusal_of_views(&self) -> Option<&'static str> {
+    /// Returns what `cluster-linearizable` asks for, or why it can't have its value. `auto` leaves the rules of
+    /// another server as they are.
+    pub(crate) fn view_setting(&self) -> Result<Setting, &'static str> {
         let rules = slotproof_model::Rules::named(&self.text(key::CLUSTER_RULES)).unwrap_or_default();
-        (self.yes(key::CLUSTER_LINEARIZABLE) && !(self.yes(key::CLUSTER_ENABLED) && rules.hands_over))
-            .then_some("cluster-linearizable needs cluster-enabled yes and cluster-rules hardened")
+        match (&*self.text(key::CLUSTER_LINEARIZABLE), self.yes(key::CLUSTER_ENABLED) && rules.hands_over) {
+            ("yes", true) => Ok(Setting::Yes),
+            ("yes", false) => {
+                Err("cluster-linearizable needs cluster-enabled yes and cluster-rules hardened")
+            }
+            ("auto", true) => Ok(Setting::Auto),
+            _ => Ok(Setting::No),
+        }
     }
 }

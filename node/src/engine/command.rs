@@ -301,6 +301,7 @@ impl Command {
         let flags = flags.iter().filter(|(_, on)| *on).fold(0, |bits, (flag, _)| bits | *flag as u32);
         let flags = if full_name == "cluster|getkeysinslot" { flags | LISTS_SLOT } else { flags };
         let changes_role = matches!(full_name, "cluster|failover" | "cluster|replicate" | "cluster|reset")
+            || matches!(full_name, "cluster|migrateslots" | "cluster|syncslots")
             || ["cluster|addslots", "cluster|delslots", "cluster|flushslots"]
                 .iter()
                 .any(|it| full_name.starts_with(it));
@@ -353,7 +354,7 @@ impl Command {
         self.flags & (Flag::IsSetSlot as u32 | Flag::IsMigrate as u32 | LISTS_SLOT | CHANGES_ROLE) != 0
     }
 
-    /// Whether it may give the node another role in the cluster, or other slots without a move.
+    /// Whether it may give the node another role in the cluster, or other slots without SETSLOT.
     pub(super) fn changes_role(&self) -> bool {
         self.flags & CHANGES_ROLE != 0
     }

@@ -433,7 +433,7 @@ fn step_of_move(
             false => server.set_slot_step(client, args),
         }
     } else if command.changes_role() {
-        let waits = server.control.commit.gate.has_view() && waits_for_epochs(server, client, args);
+        let waits = !server.control.clients[client].repeats && waits_for_epochs(server, client, args);
         Ok(waits.then_some(Reason::Epochs))
     } else if command.has(Flag::IsMigrate) && !server.control.imports_are_confirmed() {
         Ok(Some(Reason::Imports))

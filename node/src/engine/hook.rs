@@ -86,6 +86,11 @@ pub trait ClusterHook {
         let _ = (server, input);
     }
 
+    /// Handles CONFIG RESETSTAT.
+    fn reset_stats(&mut self, server: &mut Server<'_>) {
+        let _ = server;
+    }
+
     /// Returns the name of this node.
     fn name(&self) -> Option<NodeId> {
         None

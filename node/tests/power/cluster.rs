@@ -16,7 +16,7 @@ use crate::support::folder::Folder;
 use crate::support::peer::{Peer, receive};
 use crate::support::{free_port, wait_for};
 
-const ALONE: &str = "--cluster-enabled yes --cluster-start-asks-peers no";
+const ALONE: &str = "--cluster-enabled yes --cluster-linearizable no --cluster-start-asks-peers no";
 const AOF: &str = "--appendonly yes --appendfsync always";
 
 /// The options for the data files, and whether the first ballot gets no majority in time.

@@ -243,7 +243,7 @@ fn a_dropped_fsync_of_a_file_or_of_a_directory_is_caught() {
 fn a_node_warns_and_works_where_directories_have_no_fsync() {
     let (folder, recorder) = (Folder::empty(), Recorder::new(Fault::InvalidFsync(|path| path.is_dir())));
     folder.write("appendonlydir/appendonly.aof.7.incr.aof", "a file to keep");
-    let server = recorder.start(&folder, "--cluster-enabled yes --appendonly yes");
+    let server = recorder.start(&folder, "--cluster-enabled yes --cluster-linearizable no --appendonly yes");
     crate::support::play(&server, "CLUSTER SAVECONFIG -> +OK\nSAVE -> +OK");
     // This server syncs nothing before it is ready, so the test has not read the warning yet.
     let folder = Folder::empty();

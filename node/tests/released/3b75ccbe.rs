@@ -137,7 +137,7 @@ fn a_replaced_master_still_knows_its_successor() {
     // The new slot shows that the node has written the file again.
     play(&server, "CLUSTER DELSLOTS 0 -> +OK\nCLUSTER ADDSLOTS 0 -> +OK\nCLUSTER SAVECONFIG -> +OK");
     let saved = String::from_utf8(folder.read("nodes.conf")).expect("a text");
-    assert!(saved.contains(" 0 15495\n") && saved.lines().last() == Some(variables), "{saved}");
+    assert!(saved.contains(" 0 15495\n") && saved.lines().any(|line| line == variables), "{saved}");
 }
 
 #[test]

@@ -359,7 +359,7 @@ fn a_start_without_nodes_conf_keeps_the_journal() {
     target.kill();
     let journal = journals(&target).remove(0);
     let (name, bytes) = (journal.file_name().unwrap().to_str().unwrap(), std::fs::read(&journal).unwrap());
-    for options in ["", "--cluster-enabled yes"] {
+    for options in ["", "--cluster-enabled yes --cluster-linearizable no"] {
         let folder = Folder::empty();
         folder.write(name, &bytes);
         for _ in 0..2 {

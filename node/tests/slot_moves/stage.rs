@@ -26,8 +26,9 @@ pub(crate) struct Node {
 }
 
 impl Node {
+    /// Starts a node with the ordinary rules, unless the options say otherwise.
     pub(crate) fn start(options: &str) -> Self {
-        Self::start_as(slotproof().get_program().into(), options)
+        Self::start_as(slotproof().get_program().into(), &format!("--cluster-linearizable no {options}"))
     }
 
     pub(super) fn valkey(options: &str) -> Self {

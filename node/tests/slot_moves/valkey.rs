@@ -35,7 +35,8 @@ fn a_slot_goes_to_valkey_and_comes_back_while_replicas_follow() {
 #[test]
 #[ignore = "needs Valkey 9.1 in SLOTPROOF_VALKEY"]
 fn no_increment_is_lost_on_the_way_to_valkey_and_back() {
-    let (ours, valkey) = pair(Node::start(""), Node::valkey(""));
+    // The shard gives its views up for the first job.
+    let (ours, valkey) = pair(Node::start("--cluster-linearizable auto"), Node::valkey(""));
     let mut count = 0;
     for (source, target) in [(&ours, &valkey), (&valkey, &ours)] {
         let mut client = source.client();

@@ -93,7 +93,7 @@ impl TestServer {
         Self::start_as(slotproof(), options, READY)
     }
 
-    /// Starts a Slotproof cluster node. Also returns the port of its bus.
+    /// Starts a Slotproof cluster node with the ordinary rules. Also returns the port of its bus.
     pub fn start_node(options: &[&str]) -> (Self, u16) {
         Self::start_node_as(slotproof(), options)
     }
@@ -106,7 +106,8 @@ impl TestServer {
 
     fn start_node_as(program: Command, options: &[&str]) -> (Self, u16) {
         let bus = free_port();
-        let ours = ["--cluster-enabled", "yes", "--cluster-port", &bus.to_string()];
+        let ours =
+            ["--cluster-enabled", "yes", "--cluster-linearizable", "no", "--cluster-port", &bus.to_string()];
         (Self::start_as(program, &[&ours, options].concat(), READY), bus)
     }
 

@@ -18,7 +18,7 @@ struct Node {
 impl Node {
     fn start(certificates: &Certificates, options: &str) -> Self {
         let bus = free_port();
-        let ours = "--cluster-enabled yes --cluster-require-full-coverage no --repl-diskless-sync-delay 0";
+        let ours = "--cluster-enabled yes --cluster-linearizable no --cluster-require-full-coverage no --repl-diskless-sync-delay 0";
         let (server, tls) = start(certificates, &format!("{ours} --cluster-port {bus} {options}"));
         let mut admin = server.client();
         let id = admin.run("CLUSTER MYID").trim_matches('"').to_owned();
@@ -137,7 +137,7 @@ fn only_a_peer_with_a_certificate_is_a_witness_of_a_start() {
     let (port, bus) = (free_port(), free_port());
     let files = certificates.for_tls_only(port).join(" ");
     let options = format!(
-        "--cluster-enabled yes --cluster-port {bus} --cluster-require-full-coverage no --appendonly yes {files}"
+        "--cluster-enabled yes --cluster-linearizable no --cluster-port {bus} --cluster-require-full-coverage no --appendonly yes {files}"
     );
     let mut first = folder.start(&options);
     let mut admin = TlsClient::of(&certificates, port);

@@ -91,7 +91,7 @@ pub(crate) const RESCUE: &str = "If its master has restarted from a complete app
     cluster failover REPLICA --takeover keeps the replica's keys, and loses what only the master has. \
     If no master answers, do not reset the replica, and do not start the master without its data";
 
-const KINDS: [About; 36] = [
+const KINDS: [About; 38] = [
     About {
         kind: Kind::NodeStaysOut,
         name: "node-stays-out",
@@ -343,14 +343,36 @@ const KINDS: [About; 36] = [
             node's directory. Do the same with each earlier file beside it whose name begins alike",
     },
     About {
+        kind: Kind::AcceptedLoss,
+        name: "accepted-loss",
+        severity: Severity::Error,
+        meaning: "All members of a shard have lost writes that had no fsync, and it has gone on with the best data. \
+            Acknowledged writes may be missing.",
+        properties: &["S6"],
+        hazards: &[],
+        remedy: "Check the data, and leave appendonly and appendfsync at their defaults. Then clear the report: \
+            slotproof cluster call ENTRY CONFIG RESETSTAT",
+    },
+    About {
         kind: Kind::NotLinearizable,
         name: "not-linearizable",
         severity: Severity::Error,
-        meaning: "Some nodes have cluster-linearizable, and a master lacks it or has no view yet. Without a view, a failover can lose acknowledged writes.",
+        meaning: "Some nodes have cluster-linearizable yes, and a master lacks it or has no view yet. Without a view, a failover can lose acknowledged writes.",
         properties: &["S6"],
         hazards: &[],
         remedy: "Start the nodes that are down, and give all the same setting: slotproof cluster call ENTRY CONFIG SET \
             cluster-linearizable yes",
+    },
+    About {
+        kind: Kind::WithoutGuarantee,
+        name: "without-guarantee",
+        severity: Severity::Warning,
+        meaning: "Some nodes have cluster-linearizable auto, and a shard follows the ordinary rules. Its failover can \
+            lose acknowledged writes.",
+        properties: &["S6m"],
+        hazards: &[],
+        remedy: "Start the nodes that are down, and upgrade or replace those that lack the setting. To do without the \
+            guarantee, give each Slotproof node cluster-linearizable no",
     },
     About {
         kind: Kind::MasterWithoutReplica,
@@ -433,7 +455,7 @@ const KINDS: [About; 36] = [
         meaning: "A replica of a linearizable shard may lack acknowledged writes, so it cannot replace its master.",
         properties: &["L4"],
         hazards: &[],
-        remedy: "Wait until it has caught up and has rewritten its append-only file. It needs cluster-linearizable yes, \
+        remedy: "Wait until it has caught up and has rewritten its append-only file. It needs cluster-linearizable, \
             and the cluster needs three nodes",
     },
 ];

@@ -34,7 +34,9 @@ pub enum Kind {
     RefusedWrites,
     ReplicaLags,
     KeptWrites,
+    AcceptedLoss,
     NotLinearizable,
+    WithoutGuarantee,
     MasterWithoutReplica,
     ShardOnOneHost,
     MajorityOnOneHost,
@@ -112,6 +114,8 @@ pub enum Kind {
     TooFewMasters,
     /// A node belongs to a linearizable shard.
     HasView,
+    /// Such a node has `cluster-linearizable yes`, so its shard does not give the guarantee up.
+    InsistsOnView,
     /// A node is the only member of its view, so its failure stops its shard although it has a replica.
     SoleMember,
     /// A master gets from its replica at a start what its files lack.

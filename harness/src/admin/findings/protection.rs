@@ -29,6 +29,9 @@ pub(super) fn examine(survey: &Survey, found: &mut Findings) {
         if member.reading().is_some_and(Reading::is_linearizable) {
             note(Kind::HasView, "belongs to a linearizable shard");
         }
+        if member.reading().is_some_and(Reading::insists_on_view) {
+            note(Kind::InsistsOnView, "has cluster-linearizable yes");
+        }
         if member.reading().is_some_and(Reading::is_full_cache) {
             note(Kind::FullCache, "is nearly full");
         }

@@ -113,10 +113,19 @@ impl Survey {
         self.member(id)?.reading()
     }
 
-    /// Whether the first master is known to be linearizable.
+    /// Whether a master with slots is known to be linearizable.
     pub(crate) fn has_views(&mut self) -> bool {
-        let master = self.masters_mut().find(|it| !it.slots.is_empty());
-        master.is_some_and(|it| Reading::take(&mut it.peer).is_ok_and(|it| it.is_linearizable()))
+        self.any_owner(Reading::is_linearizable)
+    }
+
+    /// Whether such a master keeps its views beside nodes without the setting.
+    pub(crate) fn insists_on_views(&mut self) -> bool {
+        self.any_owner(Reading::insists_on_view)
+    }
+
+    fn any_owner(&mut self, says: fn(&Reading) -> bool) -> bool {
+        let mut owners = self.masters_mut().filter(|it| !it.slots.is_empty());
+        owners.any(|it| Reading::take(&mut it.peer).is_ok_and(|it| says(&it)))
     }
 
     /// Counts the keys of these slots at each master, in place of earlier counts.

@@ -10,6 +10,11 @@ impl Reading {
         self.says("cluster_linearizable", "on")
     }
 
+    /// Whether its shard has a view, and keeps it beside nodes without the setting.
+    pub(crate) fn insists_on_view(&self) -> bool {
+        self.is_linearizable() && !self.says("cluster_view_is_auto", "1")
+    }
+
     /// Whether it is a member of a linearizable shard that has not stopped.
     pub(crate) fn has_each_acknowledged_write(&self) -> bool {
         self.is_linearizable()

@@ -5,7 +5,7 @@ use slotproof_model::recipe::membership::{Consent, Step};
 use slotproof_model::recipe::rebuild::Duplicate;
 use slotproof_model::{NodeId, Slot, SlotSet};
 
-use super::{Run, destroy, fingerprint};
+use super::{Run, destroy, fingerprint, views};
 use crate::admin::audit::cure::Cure;
 use crate::admin::findings::Findings;
 use crate::admin::manager::roster::Roster;
@@ -137,21 +137,36 @@ pub(super) fn join_masters(
 /// loses. Unlike after FLUSHALL, it then usually keeps its copy until the master's has arrived.
 pub(super) fn demote(run: &mut Run, roster: &Roster, mut survey: Survey, it: &Duplicate) -> Result<()> {
     let mut node = ask_lone(roster, &it.node)?;
+    let setting = views::switch_off(&mut node)?;
+    let result = lose_claim(run, roster, &mut survey, node, it);
+    let restored = setting.map_or(Ok(()), |value| {
+        views::set(&mut Member::at(&roster.called(&it.node), &survey.access)?, value)
+    });
+    result.and(restored)?;
+    match survey.member(&it.node).and_then(|node| node.master) {
+        Some(master) if master == it.master => Ok(()),
+        _ => destroy::send(&mut survey, Step::Replicate(it.node, it.master), Consent::Older),
+    }
+}
+
+fn lose_claim(
+    run: &mut Run,
+    roster: &Roster,
+    survey: &mut Survey,
+    mut node: Member,
+    it: &Duplicate,
+) -> Result<()> {
     let slots = node.holder()?.data.slots;
     add_slots(&mut node, &slots)?;
     // In a collision of epochs the duplicate could get the greatest one, and with it the slots.
     for master in survey.members.iter_mut().filter(|it| it.is_master() && it.epoch == 0) {
         master.peer.text(&["CLUSTER", "BUMPEPOCH"])?;
     }
-    survey = survey.again()?;
+    *survey = survey.again()?;
     survey.members.push(ask_lone(roster, &it.node)?);
-    destroy::give_up_claim(&mut survey, it, roster)?;
+    destroy::give_up_claim(survey, it, roster)?;
     run.intent.retired.insert(it.node);
-    await_joining(&mut survey, |now| now.member(&it.node).is_some_and(|node| node.slots.is_empty()))?;
-    match survey.member(&it.node).and_then(|node| node.master) {
-        Some(master) if master == it.master => Ok(()),
-        _ => destroy::send(&mut survey, Step::Replicate(it.node, it.master), Consent::Older),
-    }
+    await_joining(survey, |now| now.member(&it.node).is_some_and(|node| node.slots.is_empty()))
 }
 
 fn ask_lone(roster: &Roster, id: &NodeId) -> Result<Member> {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use slotproof_model::NodeId;
 
-use crate::admin::manager::{Console, Survey, within};
+use crate::admin::manager::{Console, Member, Survey, within};
 use crate::admin::observe::{Link, Reading};
 use crate::admin::{Error, Result, failed};
 
@@ -20,7 +20,10 @@ pub(super) fn await_member(console: &mut dyn Console, survey: &mut Survey, repli
         if reading.joins_for_failover() {
             return Ok(true);
         }
-        if let Some(what) = reading.view_waits_for().filter(|_| reading.is_outside_view()) {
+        // A master with `auto` takes its last view for a replica without the setting.
+        let is_final =
+            reading.is_outside_view() && (!reading.lacks_linearizable() || survey.insists_on_views());
+        if let Some(what) = reading.view_waits_for().filter(|_| is_final) {
             return Err(failed(format!(
                 "{address} cannot become a member of its shard, because it needs {what}"
             )));
@@ -71,10 +74,35 @@ pub(super) fn await_voters(console: &mut dyn Console, survey: &mut Survey, gone:
 /// Warns if a node joins a linearizable cluster without the setting.
 pub(super) fn warn_of_setting(console: &mut dyn Console, survey: &mut Survey, node: NodeId) -> Result<()> {
     if survey.has_views() && Reading::take(survey.peer(&node)?)?.lacks_linearizable() {
+        let effect = match survey.insists_on_views() {
+            true => "it gets no slots and cannot replace a master",
+            false => "each shard that it joins, or that moves a slot with it, can lose writes in a failover",
+        };
         console.warn(format_args!(
-            "{} lacks cluster-linearizable yes. Until it has that, it gets no slots and cannot replace a master.",
+            "{} lacks cluster-linearizable. Until it has that, {effect}.",
             survey.called(&node)
         ));
     }
     Ok(())
+}
+
+/// Lets a lone node follow the ordinary rules, because with a view it would never give a slot up. Returns the value
+/// of its `cluster-linearizable`, unless that was off.
+pub(super) fn switch_off(node: &mut Member) -> Result<Option<&'static str>> {
+    let reading = Reading::take(&mut node.peer)?;
+    if reading.lacks_linearizable() {
+        return Ok(None);
+    }
+    set(node, "no")?;
+    match within(BALLOTS, || Ok(!Reading::take(&mut node.peer)?.is_linearizable()))? {
+        true => Ok(Some(if reading.says("cluster_view_is_auto", "1") { "auto" } else { "yes" })),
+        false => {
+            Err(failed(format!("{} keeps its view. Restart it, and run this command again", node.address())))
+        }
+    }
+}
+
+/// Gives a node this value of `cluster-linearizable`.
+pub(super) fn set(node: &mut Member, value: &str) -> Result<()> {
+    node.peer.command(&["CONFIG", "SET", "cluster-linearizable", value])
 }

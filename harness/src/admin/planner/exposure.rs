@@ -150,7 +150,7 @@ impl Exposure {
     }
 
     /// Names the masters of these shards that are not linearizable.
-    pub(super) fn without_view(&self) -> Option<String> {
+    fn without_view(&self) -> Option<String> {
         let masters =
             self.concerned().filter(|n| n.master.is_none() && (n.has_slots || !self.shards.is_empty()));
         several(masters.filter(|n| !n.has(Kind::HasView)))
@@ -164,6 +164,24 @@ impl Exposure {
     /// Whether any of these shards is linearizable.
     pub(super) fn has_views(&self) -> bool {
         self.concerned().any(|n| n.has(Kind::HasView))
+    }
+
+    /// Returns what a move means for these shards if only some of them are linearizable: a warning, or else why the
+    /// nodes refuse it.
+    pub(super) fn of_unlike_shards(&self) -> Option<Result<String, String>> {
+        let ordinary = self.without_view().filter(|_| self.has_views())?;
+        let masters = |kind| several(self.concerned().filter(|n| n.master.is_none() && n.has(kind)));
+        Some(match masters(Kind::InsistsOnView) {
+            Some(strict) => Err(format!(
+                "the shard of {ordinary} is not linearizable, and {strict} has cluster-linearizable yes. Give all nodes \
+                 that setting, or the value auto"
+            )),
+            None => Ok(format!(
+                "the shard of {ordinary} is not linearizable, so that of {} gives its guarantee up for this move. It \
+                 gets it back when each node has cluster-linearizable",
+                masters(Kind::HasView)?
+            )),
+        })
     }
 
     /// Returns a master of these shards whose failure stops its shard, although it has a replica.

@@ -61,7 +61,7 @@ fn possible(
             Ok(Strategy::Atomic)
         }
         None => Ok(wanted),
-        Some(why) if wanted == Strategy::Atomic || survey.has_views() => {
+        Some(why) if wanted == Strategy::Atomic => {
             Err(failed(format!("an atomic migration is not possible: {why}. No slot was moved")))
         }
         Some(why) => {

@@ -56,6 +56,9 @@ pub(super) struct Moves<'a> {
     pub(super) reads: Option<String>,
 }
 
+const BESIDE_SPLIT: &str = "the split together with the ballots of its shards: each is proved alone, and only tests of \
+    real nodes join them";
+
 impl<'a> Moves<'a> {
     /// Reads the nodes, and finds out which ways are possible.
     ///
@@ -79,41 +82,18 @@ impl<'a> Moves<'a> {
         tool: Tool,
         terms: MoveTerms,
     ) -> Result<Self> {
-        let mut wanted = terms.strategy;
+        let wanted = terms.strategy;
         notes.exposure.narrow_to(moves.iter().flat_map(|it| [it.from, it.to]));
         let mut atomic = tool.atomic(&cluster, moves);
+        if let Some(unlike) = notes.exposure.of_unlike_shards().filter(|_| !moves.is_empty()) {
+            notes.warnings.push(unlike.map_err(failed)?);
+        }
         // Other programs start a job without these checks, and may have another login.
         if atomic.is_ok() && tool == Tool::Slotproof && wanted != Strategy::KeyByKey && !survey.is_saved() {
             atomic = readiness::obstacle_to_jobs(survey, moves, &mut notes.warnings)?.map_or(atomic, Err);
         }
         if let (Err(why), Strategy::Atomic, [_, ..]) = (&atomic, wanted, moves) {
             return Err(failed(format!("these slots cannot move by atomic migration: {why}")));
-        }
-        if notes.exposure.has_views() && !moves.is_empty() {
-            let ordinary = notes.exposure.without_view().map(|nodes| {
-                format!("the shard of {nodes} is not linearizable. It needs cluster-linearizable yes at all its nodes")
-            });
-            let why = match (&atomic, wanted) {
-                _ if ordinary.is_some() => ordinary.as_deref(),
-                (Err(why), _) => Some(why.as_str()),
-                (_, Strategy::KeyByKey) => {
-                    Some("--migration or an option of MIGRATE asks for a move key by key")
-                }
-                (_, Strategy::Auto) if tool.usual_way().is_some() => {
-                    Some("this program moves them key by key")
-                }
-                _ => None,
-            };
-            let instead = match ordinary {
-                None => ". The nodes themselves keep their guarantee under `redis-cli --cluster reshard`",
-                Some(_) => "",
-            };
-            if let Some(why) = why {
-                return Err(failed(format!(
-                    "this tool plans and moves the slots of a linearizable shard only by hand-over, and {why}{instead}"
-                )));
-            }
-            wanted = Strategy::Atomic;
         }
         Ok(Self {
             entry: survey.entry.clone(),
@@ -255,8 +235,8 @@ impl<'a> Moves<'a> {
 
     /// Returns the report of the way that is taken, with its atomic migration.
     fn explore(&self, by_way: &ByWay, limits: &Limits) -> Result<(Report, Option<Atomic>)> {
-        // Reads refuse no move.
-        if !self.compares() {
+        // Reads refuse no move, and those of a linearizable shard need no worlds.
+        if !self.compares() || self.notes.has_guarantee() {
             return self.choose_way(by_way, limits);
         }
         let begun = Instant::now();
@@ -412,15 +392,17 @@ impl<'a> Moves<'a> {
         pairs.retain(|pair| atomic.is_none() || !handover::is_between(&self.cluster, [pair.from, pair.to]));
         let masters = pairs.iter().flat_map(|pair| [pair.from, pair.to]).collect();
         notes.losses.extend(notes.exposure.losses_of_move(&masters, limits.faults));
-        let mut report = if pairs.is_empty() && notes.theorem.is_some() {
-            let not_tried = limits.faults.beyond_theorem();
+        let is_split = atomic.is_none() && notes.has_guarantee() && !pairs.is_empty();
+        let mut report = if is_split || pairs.is_empty() && notes.theorem.is_some() {
+            let mut not_tried = limits.faults.beyond_theorem();
+            not_tried.splice(..0, is_split.then(|| BESIDE_SPLIT.into()));
             Report::new(Answer::new(&self.cluster, &self.entry, limits, self.tool, not_tried), notes)
         } else {
             notes.not_tried.extend(slots::not_in_worlds(&self.cluster, self.moves, &way, limits.faults));
             let parts: Vec<_> = pairs.into_iter().map(|pair| Box::new(pair) as Box<dyn Part>).collect();
             study::answer_with(&self.cluster, &self.entry, &parts, (limits, way), notes, self.before_search)?
         };
-        report.answer.change = change;
+        (report.answer.change, report.is_split) = (change, is_split);
         Ok(report)
     }
 

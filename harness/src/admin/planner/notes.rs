@@ -37,6 +37,10 @@ pub(super) struct Notes {
 pub(super) const GUARANTEE: &str = "The shards are linearizable: by the theorem of their views (slotproof prove), no \
     crash, partition or failover loses an acknowledged write. A shard without a running member stops.";
 
+/// What it adds for a move key by key.
+pub(super) const SPLIT: &str = "By the theorem of the split, each key has one server throughout the move, also if that \
+    is aborted. A repair then gathers the keys.";
+
 impl Notes {
     pub(super) fn has_guarantee(&self) -> bool {
         self.exposure.is_linearizable() && !self.takes_over

@@ -9,7 +9,7 @@ use super::Answer;
 use super::comparison::{Comparison, Loss, Outcome};
 use super::estimate::Estimate;
 use super::evidence::{Conditions, Evidence, Totals};
-use super::notes::{GUARANTEE, Notes};
+use super::notes::{GUARANTEE, Notes, SPLIT};
 use super::reads::Reads;
 use super::risks::Risks;
 use super::rules_used::RulesUsed;
@@ -70,6 +70,9 @@ pub struct Report {
     /// Whether the slots move key by key, with the guards for Valkey and Redis.
     #[serde(skip)]
     pub(super) is_guarded: bool,
+    /// Whether they move key by key between linearizable shards.
+    #[serde(skip)]
+    pub(super) is_split: bool,
     /// The steps and the time of a change that moves no slots.
     #[serde(skip)]
     pub(super) outline: Vec<String>,
@@ -115,6 +118,7 @@ impl Report {
         Self {
             linearizable,
             is_guarded: false,
+            is_split: false,
             outline: Vec::new(),
             provisos: notes.conditions,
             evidence,
@@ -183,12 +187,20 @@ impl Report {
         self.warnings.iter().map(|text| Event::warning(format!("{text}.")))
     }
 
+    /// Returns what the theorems of linearizable shards say about the change.
+    pub(super) fn guarantee(&self) -> impl Iterator<Item = String> {
+        self.linearizable
+            .then_some(GUARANTEE)
+            .into_iter()
+            .chain(self.is_split.then_some(SPLIT))
+            .map(String::from)
+    }
+
     /// Returns the lines that follow the verdict.
     fn remarks(&self) -> Vec<Event> {
         let ways = self.migration.iter().flat_map(Comparison::lines);
         let rules = ways.chain(self.rules.iter().map(ToString::to_string)).chain(self.answer.basis());
-        let theorem =
-            self.theorem.iter().flat_map(Theorem::lines).chain(self.linearizable.then(|| GUARANTEE.into()));
+        let theorem = self.theorem.iter().flat_map(Theorem::lines).chain(self.guarantee());
         let reads = self.reads.iter().flat_map(Reads::lines);
         let risks =
             self.risks.lines(&self.answer, false).into_iter().chain(self.estimate.map(|it| it.to_string()));

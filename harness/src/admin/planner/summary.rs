@@ -5,7 +5,6 @@
 
 use super::evidence::add_new;
 use super::harmful;
-use super::notes::GUARANTEE;
 use super::reads::Reads;
 use super::report::Report;
 use super::tried::Harm;
@@ -80,7 +79,7 @@ impl Report {
             }
             None => {}
         }
-        lines.extend(self.linearizable.then(|| GUARANTEE.into()));
+        lines.extend(self.guarantee());
         lines.extend(self.rules.iter().filter(|used| !used.exact).map(ToString::to_string));
         lines
     }

@@ -75,11 +75,11 @@ impl Replacement {
         if matches!(stage, Stage::Join | Stage::Replicate) && !newcomer.is_empty()? {
             return Err(newcomer.is_not_empty(""));
         }
-        if Reading::take(survey.peer(&old)?)?.is_linearizable()
+        if Reading::take(survey.peer(&old)?)?.insists_on_view()
             && Reading::take(survey.peer(&newcomer.id)?)?.lacks_linearizable()
         {
             return Err(failed(format!(
-                "{new} lacks cluster-linearizable yes, so it could not replace the master of a linearizable shard"
+                "{new} lacks cluster-linearizable, so it could not replace a master that has the value yes"
             )));
         }
         Ok(Some(Self { survey, old, new: newcomer.id, source, stage }))

@@ -139,14 +139,14 @@ pub fn compare(
 
 /// The third node only votes.
 fn of_shard(program: &Program, mode: Mode, requests: u64) -> io::Result<Figures> {
-    let is_linearizable = matches!(mode, Mode::Linearizable | Mode::LinearizableWithFsync);
+    let is_linearizable = matches!(mode, Mode::Default | Mode::Linearizable | Mode::LinearizableWithFsync);
     let fsync = match mode {
         Mode::Default => "auto",
         Mode::LinearizableWithFsync | Mode::WaitAof => "always",
         _ => "everysec",
     };
     let mut options = vec!["--appendonly", "yes", "--appendfsync", fsync, "--repl-diskless-sync-delay", "0"];
-    options.extend(["--cluster-linearizable", "yes"].iter().filter(|_| is_linearizable));
+    options.extend(["--cluster-linearizable", "auto"].iter().filter(|_| is_linearizable));
     let cluster = Cluster::start(3, program, &options, false)?;
     cluster.form(1)?;
     let (master, replica) = (&cluster.nodes[0], &cluster.nodes[1]);

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::{Does, FaultKind, Refusal, Scenario, ScenarioError, ScriptStep, promises};
 use crate::input::Input;
 use crate::migration::JobInput;
-use crate::views;
+use crate::views::Setting;
 
 /// The greatest number of requests. A value has a bit for each, and one for the value at the start.
 const MAX_REQUESTS: u8 = 15;
@@ -15,7 +15,7 @@ const MAX_COMPARED_BALLOTS: usize = 6;
 /// The property that compares each step with `views.spec`.
 pub(crate) const S46: &str = "S46";
 
-pub(super) const CONFIG: &str = "CONFIG SET cluster-linearizable yes or CONFIG SET cluster-linearizable no";
+pub(super) const CONFIG: &str = "CONFIG SET cluster-linearizable yes, auto or no";
 
 /// How far a linearizable cluster has come when its world begins.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -79,7 +79,7 @@ impl Scenario {
         Vec::from_iter(self.options.instant.iter().map(|kind| kind.name())).join(", ")
     }
 
-    /// Whether the node at this position has `cluster-linearizable yes` at the start.
+    /// Whether the node at this position has `cluster-linearizable` at the start.
     pub fn is_linearizable(&self, node: usize) -> bool {
         self.linearizable && self.directive(node, |it| it.linearizable) != Some(false)
     }
@@ -103,15 +103,16 @@ impl Scenario {
         refusal: Refusal,
     ) -> Result<ScriptStep, ScenarioError> {
         let text = words.join(" ");
-        let is_wanted = match text.to_ascii_lowercase().strip_prefix("config set cluster-linearizable ") {
-            Some("yes") => true,
-            Some("no") => false,
+        let setting = match text.to_ascii_lowercase().strip_prefix("config set cluster-linearizable ") {
+            Some("yes") => Setting::Yes,
+            Some("auto") => Setting::Auto,
+            Some("no") => Setting::No,
             _ => return Err(ScenarioError(format!("it reads {CONFIG}"))),
         };
         if !self.linearizable {
             return Err(ScenarioError("it wants `cluster-linearizable = true` above the first table".into()));
         }
-        let input = Input::Job(JobInput::View(views::Input::Wanted(is_wanted)));
+        let input = Input::Job(JobInput::View(setting.input()));
         Ok(ScriptStep::Command { at, input, text, refusal })
     }
 
@@ -124,6 +125,7 @@ impl Scenario {
             let reads = |does: &Vec<Does>| does.contains(&Does::Read);
             let keys = [
                 (self.mistake.is_some(), "`mistake`"),
+                (self.options.auto, "`auto`"),
                 (!self.options.instant.is_empty(), "`instant`"),
                 (self.options.first_views != FirstViews::default(), "`first_views`"),
                 (!self.faults.ballots.0.is_empty(), "`ballots`"),
@@ -171,6 +173,7 @@ impl Scenario {
                 Some("views: add `cluster-linearizable = true`")
             }
             "S44" if self.keys.is_empty() => Some("a key: add a table [[key]]"),
+            S46 if self.options.auto => Some("shards that accept no loss: remove `auto`"),
             S46 if self.options.first_views == FirstViews::None => Some("a first view: remove `first_views`"),
             S46 if self.most_ballots().is_none_or(|it| it > MAX_COMPARED_BALLOTS) => {
                 Some("a limit: give it the budget `ballots`, and at most 6 ballots with its `early_ballots`")

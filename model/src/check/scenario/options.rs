@@ -150,6 +150,10 @@ pub struct Options {
     /// The kinds of steps that take no time in a world with `cluster-linearizable`: nothing else happens while one is
     /// due. This leaves races out, and makes the world small enough for the races of the other kinds.
     pub instant: Vec<Instant>,
+    /// In a world with `cluster-linearizable`, the nodes have the value `auto` in place of `yes`. What they answered
+    /// before their shard reports a loss is forgotten then.
+    #[serde(skip_serializing_if = "super::is_default")]
+    pub auto: bool,
 }
 
 impl Default for Options {
@@ -194,6 +198,7 @@ impl Default for Options {
             most_faults: None,
             first_views: FirstViews::Ready,
             instant: Vec::new(),
+            auto: false,
         }
     }
 }

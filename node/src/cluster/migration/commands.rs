@@ -136,11 +136,24 @@ fn list(cluster: &Cluster, call: &mut Call<'_>) {
     }
 }
 
-fn change(cluster: &mut Cluster, call: &mut Call<'_>, words: &[&[u8]]) -> Result<(), CommandError> {
+fn parse(words: &[&[u8]]) -> Result<JobCommand, CommandError> {
     // valkey-cli 9.1 sends this keyword with a zero byte, at which Valkey stops comparing.
     let words: Vec<&[u8]> =
         words.iter().map(|&it| if it == b"SLOTSRANGE\0" { b"SLOTSRANGE" } else { it }).collect();
-    let command = JobCommand::parse(&words)?.ok_or(CommandError::Unknown)?;
+    JobCommand::parse(&words)?.ok_or(CommandError::Unknown)
+}
+
+/// Returns the other masters of the jobs that a subcommand of CLUSTER begins.
+pub(in crate::cluster) fn peers_of_jobs(words: &[&[u8]]) -> Vec<NodeId> {
+    match (parse(words), words.get(1..).map(Message::parse)) {
+        (Ok(JobCommand::MigrateSlots(exports)), _) => exports.iter().map(|it| it.target).collect(),
+        (_, Some(Ok(Some(Message::Establish { source, .. })))) => vec![source],
+        _ => Vec::new(),
+    }
+}
+
+fn change(cluster: &mut Cluster, call: &mut Call<'_>, words: &[&[u8]]) -> Result<(), CommandError> {
+    let command = parse(words)?;
     if let JobCommand::MigrateSlots(exports) = &command
         && call.control.moves.outflows.len() + exports.len() > MOST_EXPORTS
     {

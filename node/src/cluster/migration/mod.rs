@@ -38,7 +38,7 @@ use super::bus::tasks::Node;
 use crate::engine::{Close, Inflow, Outflow, Place, Server, Shared};
 use crate::resp::{OwnedArgs, write_request};
 use commands::Entry;
-pub(super) use commands::command;
+pub(super) use commands::{command, peers_of_jobs};
 use counters::{Counted, Counters};
 use snapshot::SlotSnapshot;
 use waits::Waits;

@@ -8,9 +8,9 @@ use std::cell::OnceCell;
 use std::rc::Rc;
 use std::time::Duration;
 
+use slotproof_model::NodeState;
 use slotproof_model::pace::CRON_MS;
 use slotproof_model::split::{Call, Key, Message, Parcel, Remark};
-use slotproof_model::{NodeId, NodeState};
 
 use super::Cluster;
 use super::bus::tasks::{CRON, Node};
@@ -68,15 +68,8 @@ impl Cluster {
         server: &mut Server<'_>,
         steps: impl FnOnce(&NodeState, &mut Server<'_>) -> T,
     ) -> Option<T> {
-        let has_answered = |id: &NodeId| {
-            self.links
-                .outbound(id)
-                .and_then(|number| self.links.get(number))
-                .is_some_and(|it| it.answered > 0)
-        };
-        let is_foreign = |id: &NodeId| has_answered(id) && self.greeted_link(id).is_none();
         server.may_change_splits().then_some(())?;
-        server.control.splits.table.look(&self.core, &is_foreign)?;
+        server.control.splits.table.look(&self.core, &|id| self.is_foreign(id))?;
         let first = server.begin_split_turn();
         let result = steps(&self.core, server);
         server.control.splits.table.advance(&self.core, &server.data.dbs[0]);

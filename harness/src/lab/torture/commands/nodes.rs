@@ -75,7 +75,8 @@ impl Nodes {
         self.cluster.add_stopped(&setting.server)?;
         let node = &mut self.cluster.nodes[position];
         node.set_for_starts("cluster-node-timeout", &setting.options.node_timeout.to_string());
-        for (directive, value) in self.start.directives(role) {
+        let setting_of_views = setting.options.linearizable.then_some(("cluster-linearizable", "auto"));
+        for (directive, value) in self.start.directives(role).into_iter().chain(setting_of_views) {
             node.set_for_starts(directive, value);
         }
         self.start_at_new_address(setting, role, position)

@@ -62,6 +62,10 @@ pub struct Options {
     /// The node timeout of the clusters, in milliseconds.
     #[arg(long, value_name = "MS", default_value_t = NODE_TIMEOUT_MS, value_parser = value_parser!(u64).range(500..=60_000))]
     pub(super) node_timeout: u64,
+    /// Give the nodes of Slotproof their default, `cluster-linearizable auto`. Otherwise they replicate as those of
+    /// the other servers do.
+    #[arg(long, conflicts_with = "server")]
+    pub(super) linearizable: bool,
     /// Give each node a loopback address of its own, and all nodes the same port, as in Kubernetes.
     #[arg(long)]
     pub(super) own_addresses: bool,

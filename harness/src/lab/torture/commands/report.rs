@@ -156,6 +156,7 @@ fn repeating(setting: &Setting<'_>, case: &Case) -> String {
         words.extend(path.iter().map(|path| format!("{flag} {}", quote(&path.to_string_lossy()))));
     }
     words.extend(options.cli.then(|| "--cli".into()));
+    words.extend(options.linearizable.then(|| "--linearizable".into()));
     words.extend(options.own_addresses.then(|| "--own-addresses".into()));
     words.extend(options.port.map(|port| format!("--port {port}")));
     for (flag, value, usual) in [

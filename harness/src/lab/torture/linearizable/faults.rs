@@ -115,9 +115,14 @@ impl Strike<'_> {
     fn cut_power(&mut self, nodes: &[usize], others: &[usize]) -> io::Result<()> {
         let sizes = nodes.iter().map(|at| self.rig.written(*at)).collect::<io::Result<Vec<_>>>()?;
         std::thread::sleep(Duration::from_millis(100));
+        let loses = |at: &usize| match self.rig.shape.appendfsync {
+            "always" => false,
+            "auto" => self.shards.iter().all(|shard| shard[0] != *at),
+            _ => true,
+        };
+        let kept = Vec::from_iter(nodes.iter().zip(sizes).map(|(at, size)| (*at, loses(at).then_some(size))));
         self.kill(others);
-        let loses = !self.rig.shape.syncs_always;
-        nodes.iter().zip(sizes).try_for_each(|(at, size)| self.rig.cut_power(*at, loses.then_some(size)))
+        kept.into_iter().try_for_each(|(at, size)| self.rig.cut_power(at, size))
     }
 
     /// Strikes a shard with a fault, and ends that again.
@@ -199,7 +204,7 @@ impl Strike<'_> {
                 return self.start(&[master]);
             }
             Fault::AllKilled => {
-                let powerless = if self.rig.shape.syncs_always { &all[..] } else { &[] };
+                let powerless = if self.rig.shape.appendfsync == "everysec" { &[] } else { &all[..] };
                 self.cut_power(powerless, &all)?;
                 return self.start(&all);
             }

@@ -59,6 +59,8 @@ pub struct Plan {
     pub shape: Shape,
     /// The programs such as `redis-cli` that reshard and run `fix`, if any.
     pub tools: Vec<PathBuf>,
+    /// Whether each cluster has the `appendfsync` of the shape. Otherwise its seed chooses one.
+    pub keeps_appendfsync: bool,
 }
 
 /// What some rounds have shown.
@@ -125,8 +127,9 @@ pub fn run(
     let numbers = (0..plan.rounds.div_ceil(SERIES_ROUNDS)).take_while(|_| goes_on());
     let all = in_parallel(plan.clusters, numbers, |number| {
         let seed = plan.seed.wrapping_add(number);
-        let shape =
-            Shape { syncs_always: seed % 3 == 2, replicas: 1 + usize::from(seed % 5 == 4), ..plan.shape };
+        let varied = ["everysec", "auto", "always"][(seed % 3) as usize];
+        let appendfsync = if plan.keeps_appendfsync { plan.shape.appendfsync } else { varied };
+        let shape = Shape { appendfsync, replicas: 1 + usize::from(seed % 5 == 4), ..plan.shape };
         let (rig, random) = (Rig::start(tool, shape)?, Random::new(seed));
         let mut series =
             Series { rig, random, tools: &plan.tools, settled: BTreeMap::new(), summary: Summary::default() };

@@ -20,7 +20,7 @@ const WRITES_AT_ONCE: usize = 10;
 /// # Errors
 /// When a node does not start, or the cluster does not recover.
 pub fn lost_in_partition(tool: &Path, is_on: bool) -> io::Result<(usize, usize)> {
-    let rig = Rig::start(tool, Shape { is_on, ..Shape::default() })?;
+    let rig = Rig::start(tool, Shape { is_on, ..Shape::of_defaults() })?;
     let (key, mut acknowledged, mut sent) = (tag_of(0), Vec::new(), 0);
     let mut write = |client: &mut Client| {
         (0..WRITES_AT_ONCE).all(|_| {

@@ -16,12 +16,14 @@ pub const SHARDS: usize = 3;
 /// A kind of cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shape {
-    /// The value of `cluster-linearizable`.
+    /// Whether the nodes have `cluster-linearizable`.
     pub is_on: bool,
     /// The number of replicas of each master.
     pub replicas: usize,
-    /// Whether `appendfsync` is `always`.
-    pub syncs_always: bool,
+    /// Whether that is `yes`, and not `auto`.
+    pub is_strict: bool,
+    /// The value of `appendfsync`.
+    pub appendfsync: &'static str,
     /// `cluster-node-timeout`.
     pub node_timeout_ms: u64,
     /// The seeded fault of all nodes.
@@ -35,11 +37,19 @@ impl Default for Shape {
         Self {
             is_on: true,
             replicas: 1,
-            syncs_always: false,
+            is_strict: true,
+            appendfsync: "everysec",
             node_timeout_ms: 1000,
             mistake: None,
             options: &[],
         }
+    }
+}
+
+impl Shape {
+    /// Returns the shape of a cluster whose nodes have their default settings.
+    pub fn of_defaults() -> Self {
+        Self { is_strict: false, appendfsync: "auto", ..Self::default() }
     }
 }
 
@@ -72,10 +82,11 @@ impl Rig {
             None => vec!["node".into()],
         };
         let (timeout, barrier) = (shape.node_timeout_ms.to_string(), shape.replicas.to_string());
+        let value = if shape.is_strict { "yes" } else { "auto" };
         let options = [
-            ["--cluster-linearizable", if shape.is_on { "yes" } else { "no" }],
+            ["--cluster-linearizable", if shape.is_on { value } else { "no" }],
             ["--appendonly", "yes"],
-            ["--appendfsync", if shape.syncs_always { "always" } else { "everysec" }],
+            ["--appendfsync", shape.appendfsync],
             ["--cluster-node-timeout", &timeout],
             ["--repl-diskless-sync-delay", "0"],
             ["--cluster-migration-barrier", &barrier],

@@ -253,7 +253,8 @@ impl World {
             list.condition("", "waiting for the data of its master");
         }
         // Saved counterexamples are compared with these words, and those of releases lack the last two.
-        let untold = ["shards", "shard_draws", "jobs", "views", "comparison", "replaced_by", "left_open"];
+        let untold =
+            ["shards", "shard_draws", "jobs", "views", "comparison", "auto", "replaced_by", "left_open"];
         for field in state.added_fields().filter(|field| !untold.contains(&field.name)) {
             if let Some(value) = field.value {
                 list.condition(field.name.replace('_', " "), self.with_names(value));

@@ -8,7 +8,7 @@ use crate::check::world::events::gate::GateStep;
 use crate::check::world::state::{Life, Rest};
 use crate::check::world::store::gates::{Held, Seen};
 use crate::types::id::NodeId;
-use crate::views::{Call, Confirmation, Input, Resignation, Ticket, View};
+use crate::views::{Call, Confirmation, Input, Resignation, Stamp, Ticket, View, follows_loss};
 use crate::vocabulary::ballot::ROUND;
 
 impl World {
@@ -87,7 +87,17 @@ impl World {
             Input::Passed(Ticket::Outbid) => {
                 "finds that it is still the master, and may take a greater epoch".into()
             }
-            Input::Wanted(_) | Input::Started(_) | Input::DumpArrives | Input::Loaded { .. } => {
+            Input::Moves(Some(peer)) => format!("lets a move with {} wait for a last view", self.named(peer)),
+            Input::Moves(None) => "has no move that waits".into(),
+            Input::AcceptsLoss(heir) => {
+                format!("leads a ballot to go on with the data of {}", self.named(&heir.node))
+            }
+            Input::Auto
+            | Input::ClearsLosses
+            | Input::Wanted(_)
+            | Input::Started(_)
+            | Input::DumpArrives
+            | Input::Loaded { .. } => {
                 format!("gets {input:?}")
             }
         };
@@ -115,7 +125,9 @@ impl World {
             Call::AskOwners(_) => "ASK-OWNERS".into(),
             Call::Owners { .. } => "OWNERS".into(),
             Call::AskReach => "ASK-REACH".into(),
+            Call::Reach(report) if report.offer.is_some() => "an offer of data".into(),
             Call::Reach(_) => "REACH".into(),
+            Call::Moves => "MOVES".into(),
         }
     }
 
@@ -182,6 +194,7 @@ pub(crate) fn tell_ack(confirmation: Confirmation) -> String {
 fn tell_number(number: u64) -> String {
     match u32::try_from(number) {
         Ok(number) => format!("view {number}"),
+        Err(_) if follows_loss(Stamp { shard: 0, number }) => format!("view {} after a loss", number as u32),
         Err(_) => format!("view {} after a TAKEOVER", number as u32),
     }
 }

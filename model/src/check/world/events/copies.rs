@@ -5,8 +5,9 @@ use super::gate::GateStep;
 use crate::check::environment::methods::*;
 use crate::check::scenario::DataFiles;
 use crate::check::spec::Holdings;
-use crate::check::world::state::Rest;
+use crate::check::world::state::{Label, Rest};
 use crate::check::world::store::data::Writes;
+use crate::check::world::store::gates::is_prefix;
 use crate::check::world::{Move, World};
 use crate::views;
 
@@ -22,6 +23,51 @@ impl World {
             Err(why) => self.change_gates(next, |gates| {
                 (gates.proof, gates.wrongs.unrefined) = (None, Some((node as u8, why)));
             }),
+        }
+    }
+
+    /// Judges the step in which a node is the first to know that its shard goes on after a loss. Clients must then see
+    /// the data of the heir, whatever they saw before.
+    pub(super) fn follow_loss(&self, from: &Rest, next: &mut Rest, node: usize) {
+        let core = self.core(next, node);
+        let Some(view) = core.shard_view().filter(|it| views::follows_loss(it.stamp())) else { return };
+        let Some(before) =
+            self.latest_view(from, self.core(from, node)).filter(|it| it.stamp() < view.stamp())
+        else {
+            return;
+        };
+        let Some(heir) = self.node_named(next, &view.master.node).filter(|_| view.stamp().number as u32 == 1)
+        else {
+            return;
+        };
+        let has_slot = |&key: &usize| self.core(next, heir).copy_has(self.slot_of(next, key));
+        let keys = Vec::from_iter((0..self.shape.keys).filter(has_slot));
+        let has_copy = |mate: usize| before.members().any(|it| it == self.core(next, mate).own_copy());
+        let has_more = |mate: usize| {
+            let (its, seen) = (self.core(next, mate), |node, key| self.value(next, node, key).seen);
+            let lacks = |&key: &usize| {
+                !is_prefix(seen(mate, key) & self.gates(next).answered[key].0, seen(heir, key))
+            };
+            let is_comparable = !its.has_unknown_remains() || !before.names(view.master.node);
+            before.names(its.me())
+                && next.runs(mate)
+                && next.runs(heir)
+                && is_comparable
+                && keys.iter().any(lacks)
+        };
+        let blame = |has: &dyn Fn(usize) -> bool, what: &str| {
+            self.mates(node).find(|mate| has(*mate)).map(|mate| format!("{} {what}", self.name(mate as u8)))
+        };
+        let why = blame(&has_copy, "may still have its copy")
+            .or_else(|| blame(&has_more, "has more answered writes"))
+            .or_else(|| (core.accepted_losses() == 0).then(|| "nothing is reported".into()));
+        self.change_gates(next, |gates| {
+            gates.wrongs.loss = gates.wrongs.loss.take().or(why.map(|it| (heir as u8, it)))
+        });
+        for key in keys {
+            let value = self.value(next, heir, key);
+            self.change_gates(next, |gates| gates.answered[key] = (value.seen, value.label != Label::None));
+            self.age_values(next, key, value.seen);
         }
     }
 

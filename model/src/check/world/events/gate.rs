@@ -109,7 +109,7 @@ impl World {
     }
 
     /// Gives each value of a key the label that it has now that these writes are answered.
-    fn age_values(&self, s: &mut Rest, of: usize, answered: Seen) {
+    pub(super) fn age_values(&self, s: &mut Rest, of: usize, answered: Seen) {
         let label = |old: Label, seen| label_of(old != Label::None, seen, answered);
         self.change_shards(s, |all| {
             let writes = all.writes.iter_mut().filter(|it| usize::from(it.key) == of);
@@ -246,6 +246,7 @@ impl World {
             self.pass_duty_on(next, node, None);
             self.advance_gate(next, node);
             self.follow_copy(from, next, node, what);
+            self.follow_loss(from, next, node);
         }
         self.drop_old_calls(next);
         (0..self.shape.keys).for_each(|key| next.keys[key].written = self.exists_for_clients(next, key));

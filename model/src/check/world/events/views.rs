@@ -228,8 +228,8 @@ impl World {
 
     fn obey_watch(&self, s: &Rest, node: usize, input: views::Input, steps: &mut Events<'_>) {
         let next = match input {
-            views::Input::Stand(..) if !self.may_stand(s, node, &input) => None,
-            views::Input::Stand(..) if self.limits_ballots(s) => {
+            _ if input.begins_ballot() && !self.may_stand(s, node, &input) => None,
+            _ if input.begins_ballot() && self.limits_ballots(s) => {
                 self.spend_on_node(s, FaultKind::Ballot, node).next()
             }
             _ => Some(s.next()),
@@ -256,7 +256,7 @@ impl World {
     pub(crate) fn lacks_ballot(&self, s: &Rest) -> bool {
         let stands = |node: usize| {
             let mut inputs = self.inputs_of_watch(s, node, LONGEST_WAIT_MS).into_iter();
-            inputs.any(|it| matches!(it, views::Input::Stand(..)) && self.may_stand(s, node, &it))
+            inputs.any(|it| it.begins_ballot() && self.may_stand(s, node, &it))
         };
         let is_barred = |&node: &usize| s.runs(node) && !self.can_spend_on_node(s, FaultKind::Ballot, node);
         self.limits_ballots(s) && (0..self.shape.nodes).filter(is_barred).any(stands)
@@ -273,7 +273,8 @@ impl World {
     fn inputs_of_watch(&self, s: &Rest, node: usize, wait_ms: Millis) -> Vec<views::Input> {
         let core = self.core(s, node);
         let is_barred = self.limits_ballots(s) && !self.can_spend_on_node(s, FaultKind::Ballot, node);
-        if !core.is_member() || wait_ms == 0 && is_barred && core.awaited_copies().is_empty() {
+        let may_lead = core.is_member() || core.view_setting() == views::Setting::Auto;
+        if !may_lead || wait_ms == 0 && is_barred && core.awaited_copies().is_empty() {
             return Vec::new();
         }
         let mut watch = Watch::default();
@@ -318,6 +319,7 @@ impl World {
             has_open_split: false,
             gate: &keeper.gate,
             feeds,
+            foreign: &[],
         }
     }
 
@@ -346,8 +348,7 @@ impl World {
     /// longer than that takes.
     pub(super) fn views_are_busy(&self, s: &Rest) -> bool {
         let is_busy = |node: usize| {
-            let may_begin =
-                |it: &views::Input| !matches!(it, views::Input::Stand(..)) || self.may_stand(s, node, it);
+            let may_begin = |it: &views::Input| !it.begins_ballot() || self.may_stand(s, node, it);
             self.gate_is_busy(s, node)
                 || self.data(s, node).files.as_ref().is_some_and(|files| files.buffered.is_some())
                 || self.inputs_of_watch(s, node, 0).iter().any(may_begin)

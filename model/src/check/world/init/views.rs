@@ -34,13 +34,20 @@ impl World {
         let answered = s.keys.map(|key| (key.written.into(), key.written));
         self.change_gates(s, |gates| (gates.answered, gates.leads_to) = (answered, Some(start)));
         for node in (0..self.shape.nodes).filter(|&node| self.scenario.is_linearizable(node)) {
-            self.give_at_start(s, node, Input::Wanted(true));
+            self.give_at_start(
+                s,
+                node,
+                if self.scenario.options.auto { Input::Auto } else { Input::Wanted(true) },
+            );
         }
         self.come_to_rest(s)?;
         for node in (0..self.shape.nodes).filter(|_| start == FirstViews::Clean) {
             self.give_at_start(s, node, Input::Boot(None));
         }
-        let lacks_view = |&node: &usize| s.runs(node) && self.core(s, node).shard_view().is_none();
+        let lacks_view = |&node: &usize| {
+            let core = self.core(s, node);
+            s.runs(node) && core.shard_view().is_none() && (core.wants_views() || !self.scenario.options.auto)
+        };
         if let Some(node) = (0..self.shape.nodes).find(lacks_view).filter(|_| start != FirstViews::None) {
             let why = self.core(s, node).first_view_waits_for().unwrap_or("the setting".into());
             return Err(ScenarioError(format!(

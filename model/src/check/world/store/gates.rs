@@ -67,6 +67,8 @@ pub(crate) struct Wrongs {
     pub(crate) unsaved: Option<u8>,
     /// A node whose step is no action of the specification, and why not.
     pub(crate) unrefined: Option<(u8, String)>,
+    /// A node that has gone on after a loss, and why it must not.
+    pub(crate) loss: Option<(u8, String)>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]

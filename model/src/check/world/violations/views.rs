@@ -13,7 +13,7 @@ use crate::route::Route;
 use crate::state::NodeState;
 use crate::types::id::NodeId;
 use crate::types::slot::Slot;
-use crate::views::{Stop, View};
+use crate::views::{Setting, Stop, View};
 
 /// What a complaint about L13 ends with if only the world forbids the next ballot.
 const OUT_OF_BALLOTS: &str = " (this world allows no further ballot: `ballots` is spent)";
@@ -89,13 +89,19 @@ impl World {
     }
 
     /// S45 ViewsDecide: a node saves its views with an fsync, no node serves a slot by the ordinary rules while
-    /// another has a view for it, and a master that syncs each write keeps the name of its copy.
+    /// another has a view for it, a master that syncs each write keeps the name of its copy, and a shard accepts a
+    /// loss only without a member, with the best data, and with a report.
     pub(super) fn s45_views_decide(&self, s: &Rest) -> Violation {
         if let Some(node) = self.gates(s).wrongs.unsaved {
             return Some(format!("{} has changed its views without an fsync", self.name(node)));
         }
+        if let Some((node, why)) = &self.gates(s).wrongs.loss {
+            return Some(format!("{} goes on after a loss, although {why}", self.name(*node)));
+        }
         let cores = || (0..self.shape.nodes).map(|node| self.core(s, node));
-        let has_view = |slot: Slot| cores().any(|core| core.shard_view().is_some() && core.copy_has(slot));
+        let is_live = |view: &View| !cores().any(|core| core.has_ended(view.stamp().shard));
+        let has_view =
+            |slot: Slot| cores().any(|core| core.shard_view().is_some_and(is_live) && core.copy_has(slot));
         let masters_sync =
             self.appendfsync(s).is_none() && self.scenario.nodes.iter().all(|it| !it.old_backup);
         self.living(s).filter(|&node| self.core(s, node).wants_views()).find_map(|node| {
@@ -118,7 +124,8 @@ impl World {
     }
 
     /// L13 ShardsRecover: each running node is ready, and knows the master of each slot, which answers. The only
-    /// excuse is a shard that has stopped for a true reason, and says so. Without the setting no view is left.
+    /// excuse is a shard that has stopped for a true reason, and says so. Without the setting no view is left,
+    /// and with `auto` none beside a replica without it.
     pub(super) fn l13_shards_recover(&self, s: &Rest) -> Violation {
         let running = Vec::from_iter((0..self.shape.nodes).filter(|&node| s.nodes[node].life == Life::Up));
         let found = match running.iter().filter(|&&node| self.core(s, node).wants_views()).count() {
@@ -128,7 +135,15 @@ impl World {
                     .then(|| format!("{name} does not return to the ordinary rules without the setting"))
             }),
             count if count == running.len() => self.unrecovered(s, &running),
-            _ => None,
+            _ => running.iter().find_map(|&node| {
+                let (core, name) = (self.core(s, node), self.name(node as u8));
+                let master = self.node_named(s, &core.myself().master?).filter(|it| running.contains(it))?;
+                let keeps_views =
+                    |it: &NodeState| it.view_setting() == Setting::Auto && it.led_shard().is_some();
+                (!core.wants_views() && keeps_views(self.core(s, master))).then(|| {
+                    format!("{name} lacks the setting, and no election could let it replace its master")
+                })
+            }),
         };
         found.map(|text| if self.lacks_ballot(s) { text + OUT_OF_BALLOTS } else { text })
     }
@@ -185,9 +200,14 @@ impl World {
         let may_lose_copies = self.stream_spec().files != DataFiles::AppendOnly
             || self.scenario.nodes.iter().any(|it| it.old_backup)
             || [FaultKind::Power, FaultKind::CutFile].into_iter().any(|kind| self.has_struck(s, kind));
+        // With `auto` the loss needs each member, and a ballot. Newer files than a backup may come back.
+        let may_stay_lost = self.mates(node).any(|it| self.core(s, it).view_setting() != Setting::Auto)
+            || view.members().any(|it| !is_up(&it.node))
+            || !view.is_quorum(is_up)
+            || self.scenario.nodes.iter().any(|it| it.old_backup);
         self.mates(node).any(awaits_failed)
             || match core.stop() {
-                Some(Stop::NoMember(_)) => copies().count() == 0 && may_lose_copies,
+                Some(Stop::NoMember(_)) => copies().count() == 0 && may_lose_copies && may_stay_lost,
                 Some(Stop::MemberDown(_)) => {
                     let (running, down): (Vec<_>, Vec<_>) = view.members().partition(|it| is_up(&it.node));
                     copies().all(|it| !is_up(&it.node))
@@ -200,7 +220,7 @@ impl World {
     }
 
     /// Returns the latest view that any node knows of the shard of this one.
-    fn latest_view<'a>(&'a self, s: &'a Rest, core: &NodeState) -> Option<&'a View> {
+    pub(crate) fn latest_view<'a>(&'a self, s: &'a Rest, core: &NodeState) -> Option<&'a View> {
         let shard = core.shard_view()?.stamp().shard;
         let views = (0..self.shape.nodes).filter_map(|node| self.core(s, node).shard_view());
         views.filter(|view| view.stamp().shard == shard).max_by_key(|view| view.stamp())
@@ -224,7 +244,7 @@ impl World {
         (0..self.shape.nodes).filter(|&node| !s.nodes[node].life.has_ended())
     }
 
-    fn mates(&self, node: usize) -> impl Iterator<Item = usize> {
+    pub(crate) fn mates(&self, node: usize) -> impl Iterator<Item = usize> {
         (0..self.shape.nodes).filter(move |&it| self.scenario.shard_of(it) == self.scenario.shard_of(node))
     }
 
