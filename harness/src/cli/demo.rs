@@ -109,7 +109,7 @@ fn all<'a>(args: &'a Demo, scope: &'a Scope<'a, '_>) -> Result<bool, Box<dyn std
     );
     good &= super::prove::in_short()?;
     out::line(format_args!(
-        "\n3. Reshard a cluster of real Slotproof servers while clients use it, and kill processes (random seed {}).",
+        "\n3. Reshard real Slotproof servers with cluster-linearizable no under load, and kill processes (seed {}).",
         args.seed
     ));
     told.iter().for_each(|text| out::line(format_args!("   {text}")));

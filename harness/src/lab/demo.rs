@@ -203,8 +203,7 @@ fn replaced(gap: Duration) -> String {
 /// Starts the nodes, and waits until all replicas have the data of their masters.
 fn start(tool: &Path) -> io::Result<Cluster> {
     let program = Program::Slotproof(tool.to_path_buf(), vec!["node".into()]);
-    let options =
-        ["--cluster-node-timeout", NODE_TIMEOUT_MS, "--appendonly", "yes", "--cluster-linearizable", "auto"];
+    let options = ["--cluster-node-timeout", NODE_TIMEOUT_MS, "--appendonly", "yes"];
     let options = [&options[..], &["--repl-diskless-sync-delay", "0"]].concat();
     let cluster = Cluster::start(2 * (MASTERS + 1), &program, &options, true)?;
     cluster.form(MASTERS)?;

@@ -13,4 +13,6 @@ pub enum Effect {
     AwaitGate(Ticket),
     /// Write a line to the log.
     Log(Box<str>),
+    /// A line for the log about a guarantee that has ended, or about a loss.
+    Warn(Box<str>),
 }

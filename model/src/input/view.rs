@@ -53,6 +53,8 @@ pub enum Input {
     Moves(Option<NodeId>),
     /// No member is left, and the node is to lead a ballot in which this copy becomes the only one.
     AcceptsLoss(Member),
+    /// The node has other files than its copy had, and `cluster-start-asks-peers no`.
+    KeepsFiles,
     /// An operator has taken note of the accepted losses.
     ClearsLosses,
 }

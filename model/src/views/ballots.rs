@@ -5,6 +5,7 @@
 
 use super::state::MAX_SHARDS;
 use super::view::MAX_MEMBERS;
+use crate::effect::view::Effect;
 use crate::paxos::Answer;
 use crate::protocol::step::StepContext;
 use crate::state::NodeState;
@@ -237,11 +238,12 @@ impl NodeState {
             }
         });
         self.routes_changed();
-        // A new node ends the shard of its own when it becomes a replica.
-        if !view.is_last || view.master.node != self.me || self.myself().slot_count > 0 {
-            let returns = view.is_last && self.auto.is_some() && self.myself().slot_count > 0;
-            let more = if returns { " It is so again when each node has cluster-linearizable." } else { "" };
-            self.log_about_view(view.in_words() + more);
+        if view.is_last && self.auto.is_some() && self.myself().slot_count > 0 {
+            let why = " It works with a node that lacks cluster-linearizable, which CLUSTER INFO names.";
+            self.emit_for_view(Effect::Warn((view.in_words() + why).into()));
+        } else if !view.is_last || view.master.node != self.me || self.myself().slot_count > 0 {
+            // A new node ends the shard of its own when it becomes a replica.
+            self.log_about_view(view.in_words());
         }
     }
 }

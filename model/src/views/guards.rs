@@ -32,7 +32,7 @@ pub(super) fn between_unlike_shards(without: NodeId) -> String {
 
 impl NodeState {
     /// Keeps the name of my copy only if the files have all that it has confirmed.
-    pub(super) fn judge_files(&mut self, files: Files, config: &Config) {
+    pub(super) fn judge_files(&mut self, files: Files) {
         let views = self.views_mut();
         let has_power = views.boot.is_none_or(|boot| boot != 0 && boot == files.boot);
         let is_whole = files.copy == views.copy
@@ -60,7 +60,7 @@ impl NodeState {
                 ));
             }
         }
-        self.note_remains(is_lost && has_power && has_slots, config);
+        self.note_remains(is_lost && has_power && has_slots);
         if self.leads_view() && !self.is_sole_member() && !mistake!(self.views_mut(), RestartedMasterStays) {
             self.views_mut().resignation = Some(Resignation::Restarted);
         }

@@ -5,7 +5,7 @@
 //! Unlike a TAKEOVER, that cannot overrule a later view.
 
 use super::commands::{TAKEOVERS, view_after_loss};
-use crate::config::Config;
+use crate::effect::view::Effect;
 use crate::protocol::step::StepContext;
 use crate::state::NodeState;
 use crate::state::views::{Remains, Salvage, Stop};
@@ -27,21 +27,29 @@ impl NodeState {
 
     /// Notes how far my files go, after a start has judged them. The data in memory would claim more, because a
     /// master begins a new history at each start.
-    pub(super) fn note_remains(&mut self, lacks_files: bool, config: &Config) {
+    pub(super) fn note_remains(&mut self, lacks_files: bool) {
         let goes_on = self.goes_on_with_files();
         let Some(auto) = &mut self.auto else { return };
         let reach = auto.loaded.take();
-        if lacks_files && !config.rules.start_asks_peers {
-            // An operator has put these files in place on purpose, so no other data is better.
-            let reach = Some(Progress { history: u64::MAX, offset: 0 });
-            auto.remains = Some(Remains { reach, lacks_files: false });
-            self.save_fsync();
-        } else if !goes_on {
+        if !goes_on {
             let earlier = auto.remains.unwrap_or(Remains { reach, lacks_files });
             auto.remains = Some(Remains {
                 reach: earlier.reach.min(reach),
                 lacks_files: earlier.lacks_files || lacks_files,
             });
+            self.save_fsync();
+        }
+    }
+
+    /// Whether my shard waits for other files of mine, which have all that my copy has confirmed.
+    pub(super) fn awaits_files(&self) -> bool {
+        self.auto.as_ref().and_then(|auto| auto.remains).is_some_and(|it| it.lacks_files)
+    }
+
+    /// Notes that an operator has put my files in place on purpose, so that no other data is better.
+    pub(super) fn keep_files(&mut self) {
+        if let Some(remains) = self.auto.as_mut().and_then(|auto| auto.remains.as_mut()) {
+            *remains = Remains { reach: Some(Progress { history: u64::MAX, offset: 0 }), lacks_files: false };
             self.save_fsync();
         }
     }
@@ -60,13 +68,12 @@ impl NodeState {
 
     /// Returns my view, if nothing that I know of could bring one of its members back.
     pub(super) fn view_without_members(&self) -> Option<&View> {
-        let (auto, views, view) = (self.auto.as_ref()?, self.views.as_ref()?, self.shard_view()?);
+        let (views, view) = (self.auto.as_ref().and(self.views.as_ref())?, self.shard_view()?);
         let is_lost = match self.lack_of_members(view)? {
             Stop::NoMember(_) => true,
             _ => mistake!(views, LossBesideDownMember),
         };
-        let may_return =
-            self.is_member() || view.names(self.me) && auto.remains.is_some_and(|it| it.lacks_files);
+        let may_return = self.is_member() || view.names(self.me) && self.awaits_files();
         (is_lost && !may_return && !view.is_last).then_some(view)
     }
 
@@ -151,11 +158,12 @@ impl NodeState {
         let has_slots = self.views_mut().slots.as_ref().is_none_or(|slots| !slots.is_empty());
         if let Some(auto) = self.auto.as_mut().filter(|_| is_new && has_slots) {
             auto.losses = auto.losses.saturating_add(1);
-            self.log_about_view(format!(
+            let line = format!(
                 "This shard may have lost acknowledged writes, because no member has kept its copy. It goes on with the \
                  data of node {}. CLUSTER INFO reports that until CONFIG RESETSTAT.",
                 view.master.node
-            ));
+            );
+            self.emit_for_view(Effect::Warn(line.into()));
         }
     }
 

@@ -17,10 +17,11 @@ impl NodeState {
             Input::Auto => self.take_setting(Setting::Auto),
             Input::Moves(peer) => self.note_mover(peer),
             Input::AcceptsLoss(heir) => self.stand_for(heir, cx),
+            Input::KeepsFiles => self.keep_files(),
             Input::ClearsLosses => self.clear_losses(),
             Input::Loaded { reach, is_cut } => self.note_files(reach, is_cut),
             Input::Reaches(reach) => self.answer_askers(Some(reach)),
-            Input::Started(files) => self.judge_files(files, cx.config),
+            Input::Started(files) => self.judge_files(files),
             Input::Named(copy) if !self.has_named_copy() => {
                 self.views_mut().copy = copy;
                 self.save_fsync();

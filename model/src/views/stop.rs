@@ -35,7 +35,7 @@ impl fmt::Display for Stop {
                 "A shard has stopped, because a member has restarted without an fsync, and node {id} may have later writes. \
                  Start that node. If it has cluster-replica-no-failover, send it CLUSTER FAILOVER FORCE. {ACCEPT}"
             ),
-            Self::NoMember(id) => write!(f, "The shard of {id} has stopped, because each of its copies may lack acknowledged writes. {ACCEPT}"),
+            Self::NoMember(id) => write!(f, "The shard of {id} has stopped, because each of its copies may lack acknowledged writes. With cluster-linearizable auto it may go on by itself in a moment. {ACCEPT}"),
             Self::NoQuorum => f.write_str(
                 "This shard has stopped, because a member and most other nodes are out of reach. Start them. If they are \
                  gone forever, send CLUSTER FAILOVER TAKEOVER to one node of the shard",

@@ -66,6 +66,8 @@ pub struct Facts<'a> {
     pub lacks_write: bool,
     /// Whether a dump is replacing the data, or has dropped it.
     pub is_replaced: bool,
+    /// Whether it has `cluster-start-asks-peers no`, and so takes old files on purpose.
+    pub takes_old_files: bool,
     /// The offset of the stream. At a master it has all writes.
     pub offset: i64,
     /// Whether this replica has confirmed all that it has got.
@@ -165,6 +167,7 @@ impl Watch {
         let Some(views) = core.views.as_deref() else { return Vec::new() };
         let mut inputs = Vec::from_iter(Self::boot_change(core, facts));
         inputs.extend(core.owes_report().then_some(Input::Reaches(facts.reach)));
+        inputs.extend((facts.takes_old_files && core.awaits_files()).then_some(Input::KeepsFiles));
         let seen = views.own().map_or_else(Default::default, |record| (record.view.stamp, record.promised));
         // After a standstill of my own, the answers of others are still in their sockets.
         let has_stood_still =
@@ -476,6 +479,7 @@ mod tests {
                 is_saved: true,
                 lacks_write: false,
                 is_replaced: false,
+                takes_old_files: false,
                 offset: 0,
                 has_confirmed_all: true,
                 has_open_split: false,

@@ -105,6 +105,7 @@ impl Cluster {
             Effect::Call(to, call) => self.send_call(to, call.body()),
             Effect::AwaitGate(ticket) => server.control.await_gate(ticket),
             Effect::Log(line) => self.log.notice(&line),
+            Effect::Warn(line) => self.log.warning(&line),
         }
     }
 
@@ -210,6 +211,7 @@ impl Cluster {
             is_saved: self.unsaved.is_none(),
             lacks_write: control.replication.lineage().lacks_write(),
             is_replaced: control.is_replacing_data(),
+            takes_old_files: !control.config.yes(key::CLUSTER_START_ASKS_PEERS),
             offset: control.replication_offset(),
             has_confirmed_all: !control.views.is_unconfirmed,
             has_open_split: control.splits.table.open_slot(&self.core, &server.data.dbs[0]).is_some(),

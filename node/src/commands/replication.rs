@@ -117,7 +117,9 @@ fn synchronise(call: &mut Call<'_>, from: Option<(&[u8], i64)>) {
     }
     // A full copy waits until it may begin.
     if from.is_some_and(|(id, _)| id != b"?") && !call.control.may_feed(call.client, false) {
-        return call.reply.error("-NOMASTERLINK Can't SYNC while a hand-over of slots is being decided");
+        return call.reply.error(
+            "-NOMASTERLINK Can't SYNC while a hand-over of slots is being decided, or my shard has stopped",
+        );
     }
     // From now on this client receives only the replication stream.
     call.forget();

@@ -76,6 +76,7 @@ fn take_steps(
     let Some(mut found) = Replacement::find(old, new, access)? else {
         return Ok(format!("Nothing was left to do: {old} has left, and {new} is part of a cluster."));
     };
+    views::warn_of_setting(console, &mut found.survey, found.new)?;
     planner::allow_replacement(console, &mut found, &options.plan)?;
     Needs::of_replacement(&found, options.compare).require(&mut found.survey)?;
     run.require(Goal::Joined(found.new));

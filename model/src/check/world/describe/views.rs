@@ -88,6 +88,7 @@ impl World {
                 "finds that it is still the master, and may take a greater epoch".into()
             }
             Input::Moves(Some(peer)) => format!("lets a move with {} wait for a last view", self.named(peer)),
+            Input::KeepsFiles => "takes its old files on purpose".into(),
             Input::Moves(None) => "has no move that waits".into(),
             Input::AcceptsLoss(heir) => {
                 format!("leads a ballot to go on with the data of {}", self.named(&heir.node))

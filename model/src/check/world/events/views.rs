@@ -314,6 +314,7 @@ impl World {
             is_saved: s.nodes[node].disk != Disk::Behind,
             lacks_write: data.lineage.lacks_write(),
             is_replaced: data.dump.is_some() || data.lineage.is_emptied(),
+            takes_old_files: !self.config(s, node).rules.start_asks_peers,
             offset,
             has_confirmed_all: keeper.confirmer.confirmation().is_some_and(|it| it.offset == offset),
             has_open_split: false,

@@ -92,7 +92,12 @@ impl Outcome {
 
 /// Whether a world has no step for an effect of the views.
 fn is_routine(effect: &JobEffect) -> bool {
-    matches!(effect, JobEffect::View(views::Effect::Log(_) | views::Effect::Call(_, Call::Status { .. })))
+    matches!(
+        effect,
+        JobEffect::View(
+            views::Effect::Log(_) | views::Effect::Warn(_) | views::Effect::Call(_, Call::Status { .. })
+        )
+    )
 }
 
 impl Contents {
