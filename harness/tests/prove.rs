@@ -60,5 +60,5 @@ fn the_verdict_of_a_world_says_that_it_is_a_sample_and_what_it_leaves_out() {
     let (status, text) = run(&["prove", "--world", "gate", "--mistake", "ConfirmsBeforeFile"]);
     assert!(status == 1 && text.contains("is BROKEN") && text.contains("`confirm` requires"), "{text}");
     let (status, text) = run(&["prove", "--world", "none"]);
-    assert!(status == 2 && text.contains("the worlds are all-orders, ballot, "), "{text}");
+    assert!(status == 2 && text.contains("the worlds are all-orders, auto-power, "), "{text}");
 }

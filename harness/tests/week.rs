@@ -159,7 +159,7 @@ fn a_small_week_on_slotproof() -> io::Result<()> {
 }
 
 #[test]
-#[cfg_attr(target_os = "linux", ignore = "slow")]
+#[cfg_attr(target_os = "linux", ignore = "long: 80 s")]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_small_week_without_the_guarantee() -> io::Result<()> {
     week_with(&slotproof(), &["--cluster-linearizable", "no"], SMALL)

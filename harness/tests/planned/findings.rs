@@ -112,7 +112,7 @@ fn a_plan_names_a_sole_member_and_refuses_a_shard_without_a_view() -> io::Result
         let fields = "cluster_state:ok\r\ncluster_linearizable:on\r\ncluster_view_members:a\r\n";
         (node == 0 && request == "CLUSTER INFO").then(|| bulk(fields))
     })?;
-    has(&of_reshard(&entry)?, &["only by hand-over", "is not linearizable"]);
+    has(&of_reshard(&entry)?, &["has cluster-linearizable yes", "is not linearizable"]);
     let removal = notes(&format!("{entry} del-node {}", id(3)))?;
     has(&removal, &["1 of 3 masters have no member among their replicas"]);
     Ok(())

@@ -125,6 +125,7 @@ impl Scenario {
         let settings = [
             "all_sync",
             "allow_replica_migration",
+            "auto",
             "files",
             "first_views",
             "masters_sync",

@@ -9,7 +9,8 @@ use crate::check::world::state::{Label, Rest};
 use crate::check::world::store::data::Writes;
 use crate::check::world::store::gates::is_prefix;
 use crate::check::world::{Move, World};
-use crate::views;
+use crate::state::NodeState;
+use crate::views::{self, View};
 
 impl World {
     /// Handles that a step has changed a node which runs afterwards.
@@ -69,6 +70,18 @@ impl World {
             self.change_gates(next, |gates| gates.answered[key] = (value.seen, value.label != Label::None));
             self.age_values(next, key, value.seen);
         }
+    }
+
+    /// Returns the latest view that any node knows of the shard of this one.
+    pub(crate) fn latest_view<'a>(&'a self, s: &'a Rest, core: &NodeState) -> Option<&'a View> {
+        let shard = core.shard_view()?.stamp().shard;
+        let views = (0..self.shape.nodes).filter_map(|node| self.core(s, node).shard_view());
+        views.filter(|view| view.stamp().shard == shard).max_by_key(|view| view.stamp())
+    }
+
+    /// Returns the nodes that have begun in the shard of this one.
+    pub(crate) fn mates(&self, node: usize) -> impl Iterator<Item = usize> {
+        (0..self.shape.nodes).filter(move |&it| self.scenario.shard_of(it) == self.scenario.shard_of(node))
     }
 
     /// Takes the actions that explain the step of a node. Returns whether its copy has ended in them.

@@ -219,13 +219,6 @@ impl World {
             }
     }
 
-    /// Returns the latest view that any node knows of the shard of this one.
-    pub(crate) fn latest_view<'a>(&'a self, s: &'a Rest, core: &NodeState) -> Option<&'a View> {
-        let shard = core.shard_view()?.stamp().shard;
-        let views = (0..self.shape.nodes).filter_map(|node| self.core(s, node).shard_view());
-        views.filter(|view| view.stamp().shard == shard).max_by_key(|view| view.stamp())
-    }
-
     fn has_struck(&self, s: &Rest, kind: FaultKind) -> bool {
         let mut budgets = self.accounts.iter().zip(s.budgets.iter().zip(&self.full_budgets));
         budgets.any(|(account, (left, full))| account.kind.at_each_node() == kind && left < full)
@@ -242,10 +235,6 @@ impl World {
 
     fn living<'a>(&self, s: &'a Rest) -> impl Iterator<Item = usize> + 'a {
         (0..self.shape.nodes).filter(|&node| !s.nodes[node].life.has_ended())
-    }
-
-    pub(crate) fn mates(&self, node: usize) -> impl Iterator<Item = usize> {
-        (0..self.shape.nodes).filter(move |&it| self.scenario.shard_of(it) == self.scenario.shard_of(node))
     }
 
     fn slots(&self) -> impl Iterator<Item = Slot> {
