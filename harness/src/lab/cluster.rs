@@ -297,8 +297,10 @@ impl Node {
         let mut command = match &self.program {
             Program::Slotproof(path, leading) => {
                 let mut c = Command::new(path);
+                // Without a subcommand for a node, the program only wraps another server.
+                let is_own = leading.first().is_some_and(|it| it.ends_with("node"));
                 let has_value = self.files.is_empty() || leading.iter().any(|it| it == ORDINARY[0]);
-                c.args(leading).args(ORDINARY.iter().filter(|_| !has_value));
+                c.args(leading).args(ORDINARY.iter().filter(|_| is_own && !has_value));
                 c
             }
             Program::Redis => Command::new("redis-server"),

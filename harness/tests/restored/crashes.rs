@@ -13,7 +13,7 @@ use crate::support::{LIMIT, done, key_of, slotproof, tool};
 /// Only the test replaces a master.
 fn ordinary() -> io::Result<(Cluster, usize)> {
     let options = ["--cluster-replica-no-failover", "yes", "--repl-diskless-sync-delay", "0"];
-    let mut cluster = Cluster::with_defaults(&options)?;
+    let mut cluster = Cluster::with_defaults(&[&options[..], &["--cluster-linearizable", "no"]].concat())?;
     (0..6).try_for_each(|_| cluster.add(&slotproof()).map(drop))?;
     let addresses = Vec::from_iter(cluster.nodes.iter().map(|node| node.address()));
     let words =
