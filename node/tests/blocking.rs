@@ -323,8 +323,7 @@ fn clients_do_not_wait_for_slots_that_have_left() {
 fn waiting_clients_are_redirected_as_by_redis() {
     let start = || {
         let bus = free_port();
-        let options =
-            ["--cluster-enabled", "yes", "--cluster-linearizable", "no", "--cluster-port", &bus.to_string()];
+        let options = ["--cluster-enabled", "yes", "--cluster-port", &bus.to_string()];
         (TestServer::start_redis(&options), bus)
     };
     lose_slots([start(), start()]);
