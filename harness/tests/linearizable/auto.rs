@@ -157,6 +157,12 @@ fn an_ordinary_target_asks_its_source_for_a_last_view_which_only_auto_takes() ->
         target.ask("CLUSTER SETSLOT 6000 STABLE")?;
         Ok(refusal.is_err_and(|e| e.to_string().contains("is not linearizable")))
     })?;
+    // A move that is refused for another reason ends no guarantee.
+    for line in ["SETSLOT 6000 MIGRATING", "SETSLOT 0 IMPORTING", "MIGRATESLOTS SLOTSRANGE 6000 6000 NODE"] {
+        let refusal = a.ask(&format!("CLUSTER {line} {}", target.id()?)).expect_err(line);
+        assert!(!refusal.to_string().contains("linearizable"), "{line}: {refusal}");
+        assert_eq!(a.info("cluster_linearizable")?, "on", "{line}");
+    }
     target.ask(&format!("CLUSTER SETSLOT 0 IMPORTING {}", a.id()?))?;
     a.ask(&format!("CLUSTER SETSLOT 0 MIGRATING {}", target.id()?))?;
     assert_eq!([a.info("cluster_linearizable")?, b.info("cluster_linearizable")?], ["waiting", "on"]);

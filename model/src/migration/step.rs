@@ -2,10 +2,11 @@
 
 use super::handover;
 use super::shared::{Event, Refusal};
+use crate::config::{Config, Keyspace};
 use crate::effect::job::JobEffect;
-use crate::effect::{Effect, Reply};
-use crate::input::Dice;
+use crate::effect::{Effect, Effects, Reply};
 use crate::input::job::{JobCommand, JobInput};
+use crate::input::{Dice, view};
 use crate::protocol::step::{StepContext, mutation};
 use crate::state::NodeState;
 use crate::vocabulary::job::{JobName, Role, Stage};
@@ -132,6 +133,29 @@ impl NodeState {
                     self.fail_job(&job, "Data was flushed", cx);
                 }
             }
+        }
+    }
+
+    /// Returns an input if the start of a job has to wait for a last view. The shell gives it at each cron, for a
+    /// limited time. A job that is refused anyway ends no guarantee.
+    pub fn view_input_before_job(
+        &self,
+        start: &JobInput,
+        config: &Config,
+        keys: &dyn Keyspace,
+    ) -> Option<view::Input> {
+        let plain = || Self { views: None, ..self.clone() };
+        let cx = &mut StepContext { config, keys, out: &mut Effects::new() };
+        match start {
+            JobInput::Command { command: command @ JobCommand::MigrateSlots(exports), dice } => {
+                let input = exports.iter().find_map(|it| self.view_input_before_move(it.target));
+                input.filter(|_| plain().job_command(command.clone(), *dice, cx).is_ok())
+            }
+            JobInput::Opened(message @ Message::Establish { source, .. }) => {
+                let input = self.view_input_before_move(*source);
+                input.filter(|_| plain().stream_opened(message.clone(), cx).is_ok())
+            }
+            _ => None,
         }
     }
 

@@ -43,9 +43,8 @@ impl NodeState {
         self.others().into_iter().for_each(|id| self.send_status(id, None));
     }
 
-    /// Returns an input if a move with this master has to wait for a last view. The shell gives it at each cron, for a
-    /// limited time.
-    pub fn view_input_before_move(&self, peer: NodeId) -> Option<Input> {
+    /// Returns an input if a move with this master has to wait for a last view.
+    pub(crate) fn view_input_before_move(&self, peer: NodeId) -> Option<Input> {
         let may_end = self.auto.is_some() || self.shard_view().is_none();
         (may_end && self.is_unlike_master(peer)).then_some(Input::Moves(Some(peer)))
     }

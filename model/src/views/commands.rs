@@ -59,7 +59,8 @@ impl NodeState {
     ) -> Option<Input> {
         let views = self.views.as_ref()?;
         if let Some(input) = self.unlike_mover(command).and_then(|peer| self.view_input_before_move(peer)) {
-            return Some(input);
+            // A command that is refused anyway ends no guarantee.
+            return (!matches!(self.ordinary_reply(command, config, keys), Reply::Error(_))).then_some(input);
         }
         self.shard_view()?;
         if *command == Command::Failover(Failover::Takeover) && self.may_take_over().is_ok() {

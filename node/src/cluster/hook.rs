@@ -310,8 +310,8 @@ impl ClusterHook for Hook {
         }
         let mut cluster = self.node.borrow_mut();
         let Ok(command) = Command::parse(&words) else {
-            let peers = migration::peers_of_jobs(&words);
-            let input = peers.into_iter().find_map(|peer| cluster.core.view_input_before_move(peer));
+            let input = migration::input_of(&words)
+                .and_then(|it| cluster.core.view_input_before_job(&it, &cluster.config, &server.core_keys()));
             return cluster.awaits_view(server, client, input);
         };
         let input = cluster.core.view_input_before(&command, &cluster.config, &server.core_keys());

@@ -1,7 +1,7 @@
 //! CLUSTER MIGRATESLOTS, CANCELSLOTMIGRATIONS, GETSLOTMIGRATIONS and SYNCSLOTS.
 
 use slotproof_model::migration::{End, Job, JobCommand, JobInput, Message, Role, Stage};
-use slotproof_model::{CommandError, NodeId, Reply as Answer};
+use slotproof_model::{CommandError, Dice, NodeId, Reply as Answer};
 
 use crate::cluster::Cluster;
 use crate::engine::{Call, Outflow};
@@ -143,12 +143,11 @@ fn parse(words: &[&[u8]]) -> Result<JobCommand, CommandError> {
     JobCommand::parse(&words)?.ok_or(CommandError::Unknown)
 }
 
-/// Returns the other masters of the jobs that a subcommand of CLUSTER begins.
-pub(in crate::cluster) fn peers_of_jobs(words: &[&[u8]]) -> Vec<NodeId> {
-    match (parse(words), words.get(1..).map(Message::parse)) {
-        (Ok(JobCommand::MigrateSlots(exports)), _) => exports.iter().map(|it| it.target).collect(),
-        (_, Some(Ok(Some(Message::Establish { source, .. })))) => vec![source],
-        _ => Vec::new(),
+/// Returns what a subcommand of CLUSTER would give to the jobs.
+pub(in crate::cluster) fn input_of(words: &[&[u8]]) -> Option<JobInput> {
+    match parse(words) {
+        Ok(command) => Some(JobInput::Command { command, dice: Dice::Least }),
+        Err(_) => Message::parse(words.get(1..)?).ok()?.map(JobInput::Opened),
     }
 }
 

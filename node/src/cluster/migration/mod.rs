@@ -38,7 +38,7 @@ use super::bus::tasks::Node;
 use crate::engine::{Close, Inflow, Outflow, Place, Server, Shared};
 use crate::resp::{OwnedArgs, write_request};
 use commands::Entry;
-pub(super) use commands::{command, peers_of_jobs};
+pub(super) use commands::{command, input_of};
 use counters::{Counted, Counters};
 use snapshot::SlotSnapshot;
 use waits::Waits;
