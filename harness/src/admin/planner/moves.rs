@@ -57,7 +57,7 @@ pub(super) struct Moves<'a> {
 }
 
 const BESIDE_SPLIT: &str = "the split together with the ballots of its shards: each is proved alone, and only tests of \
-    real nodes join them";
+    real nodes join them. The proof of the split leaves out a TAKEOVER, and how a slot's claim follows its role";
 
 impl<'a> Moves<'a> {
     /// Reads the nodes, and finds out which ways are possible.
