@@ -134,6 +134,14 @@ fn runs_that_have_shown_a_bug_pass() -> io::Result<()> {
     Ok(())
 }
 
+/// Such a master is replaced at once, by the very replica that is to leave.
+#[test]
+#[ignore = "slow"]
+fn a_linearizable_master_may_restart_while_its_replica_is_removed() -> io::Result<()> {
+    let case = "--linearizable --commands del-replica --starts healthy --faults source-restarts";
+    sweep(&slotproof(), case, &AMPLE_TIME, 0).map(drop)
+}
+
 #[test]
 #[ignore = "needs Valkey 9.1 and Redis 8.8"]
 fn only_the_rebalance_of_valkey_cli_hides_a_failed_move() -> io::Result<()> {

@@ -56,6 +56,11 @@ impl Reading {
             && self.field("cluster_view_members").is_some_and(|names| !names.contains(','))
     }
 
+    /// Whether a node is a member of its view.
+    pub(crate) fn has_member(&self, node: &NodeId) -> bool {
+        self.field("cluster_view_members").is_some_and(|names| names.contains(node.as_str()))
+    }
+
     /// Whether a node votes on the next view of its shard.
     pub(crate) fn has_voter(&self, node: &NodeId) -> bool {
         self.field("cluster_view_voters").is_some_and(|names| names.contains(node.as_str()))

@@ -73,7 +73,7 @@ pub(super) fn remove(
 ) -> Result<()> {
     let address = jobs::called(survey, &id);
     let consent = locked_out::consent(survey, id, consent);
-    let steps = removable(survey, id, consent)?;
+    let mut steps = removable(survey, id, consent)?;
     if consent == Consent::Older {
         console.warn(format_args!("{address} cannot log in at its master. Its outdated copy is deleted."));
         // Its first sighting would be reported as a last copy that is in danger.
@@ -95,17 +95,20 @@ pub(super) fn remove(
         console.warn(format_args!("{} does not answer, so it {effect}.", absent.address));
     }
     let is_linearizable = survey.has_views();
-    if let Some(master) = survey.member(&id).and_then(|it| it.master)
-        && let Ok(master) = survey.peer(&master)
-    {
-        await_file(console, master, consent)?;
+    let master = survey.member(&id).and_then(|it| it.master).filter(|it| survey.member(it).is_some());
+    if let Some(master) = master {
+        await_file(console, survey.peer(&master)?, consent)?;
     }
     if is_linearizable {
         views::await_siblings(console, survey, id)?;
     }
     run.require(Goal::Left(id));
     let mut is_forgotten = false;
-    send(console, survey, &steps, consent, &mut is_forgotten).map_err(|e| match is_forgotten && survey.member(&id).is_some() {
+    let left = master.filter(|_| is_linearizable).map_or(Ok(()), |master| {
+        steps.retain(|step| *step != Step::Forget(master, id));
+        leave_view(survey, [master, id], consent, &mut is_forgotten)
+    });
+    left.and_then(|()| send(console, survey, &steps, consent, &mut is_forgotten)).map_err(|e| match is_forgotten && survey.member(&id).is_some() {
         false => e,
         true => failed(format!(
             "{e}\nSome nodes have forgotten {address}. To finish, repeat del-node with that address. To bring it \
@@ -117,6 +120,23 @@ pub(super) fn remove(
         views::await_voters(console, survey, id);
     }
     Ok(())
+}
+
+/// Lets the master of a linearizable shard be the first to forget its replica. A member is elected at once if its master
+/// restarts, so the other nodes must know it until the shard has a view without it.
+fn leave_view(
+    survey: &mut Survey,
+    [master, leaver]: [NodeId; 2],
+    consent: Consent,
+    is_forgotten: &mut bool,
+) -> Result<()> {
+    views::await_failover(survey, master)?;
+    if survey.member(&master).is_some_and(|it| it.seen(&leaver).is_some()) {
+        spare_last_copy(survey, Step::Reset(leaver), consent)?;
+        destroy::send(survey, Step::Forget(master, leaver), consent)?;
+    }
+    *is_forgotten = true;
+    views::await_departure(survey, master, leaver)
 }
 
 fn send(

@@ -59,6 +59,23 @@ pub(super) fn await_siblings(console: &mut dyn Console, survey: &mut Survey, lea
     Ok(())
 }
 
+/// Waits while a master is being replaced by a member, as after its restart.
+pub(super) fn await_failover(survey: &mut Survey, master: NodeId) -> Result<()> {
+    within(BALLOTS, || Ok(!Reading::take(survey.peer(&master)?)?.says("cluster_view_stop", "failover")))
+        .map(drop)
+}
+
+/// Waits until a master has a view without the replica that it has forgotten.
+pub(super) fn await_departure(survey: &mut Survey, master: NodeId, leaver: NodeId) -> Result<()> {
+    match within(BALLOTS, || Ok(!Reading::take(survey.peer(&master)?)?.has_member(&leaver)))? {
+        true => Ok(()),
+        false => Err(failed(format!(
+            "{} is still a member of its shard, or has just replaced its master",
+            survey.called(&leaver)
+        ))),
+    }
+}
+
 /// Waits until no shard counts a forgotten node among its voters. The next removal could else leave too few.
 pub(super) fn await_voters(console: &mut dyn Console, survey: &mut Survey, gone: NodeId) {
     for master in survey.members.iter_mut().filter(|it| it.is_master() && it.id != gone) {
