@@ -132,7 +132,7 @@ impl Splits {
         }
         let (found, may_have_lost_steps) = (OnceCell::new(), self.may_have_lost_steps(core, peer));
         let has_room = &|| found.get_or_init(obstacle).is_none();
-        let effects = self.edit(core, slot, |pinned, peers| {
+        let step = |pinned: &mut Pinned, peers: &[u64]| {
             let host = Host { has_room, may_have_lost_steps, ..Host::new(slot, keys, peers) };
             let effects = pinned.split.receive(peer, &parcel.message, &host);
             match (&parcel.message, &parcel.remark) {
@@ -147,7 +147,16 @@ impl Splits {
                 _ => {}
             }
             (effects, pinned.split.record.role, pinned.split.record.peer())
-        });
+        };
+        let effects = match parcel.message {
+            // The answer changes no record, so it needs no pin. A founder asks each shard about thousands of slots.
+            Message::Inquiry { .. }
+                if !self.pinned.contains_key(&slot) && !core.myself().slots.contains(slot) =>
+            {
+                self.unpinned(core, slot).map(|mut it| step(&mut it, &self.peers))
+            }
+            _ => self.edit(core, slot, step),
+        };
         let Some((effects, role, partner)) = effects else { return Delivery::default() };
         if let Some(mut message) = effects.reply {
             let remark = match &mut message {

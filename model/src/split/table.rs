@@ -224,6 +224,19 @@ impl Splits {
         }
     }
 
+    /// Returns the pin that a slot without one would get, unless a job is moving it.
+    pub(super) fn unpinned(&self, core: &NodeState, slot: Slot) -> Option<Pinned> {
+        let role = core.myself().slots.contains(slot).then_some(Role::Sole);
+        let record = Record { role, ..self.numbers.get(&slot).cloned().unwrap_or_default() };
+        let sent = record.sent.max(self.least_number(core));
+        (!core.is_moved_by_job(slot))
+            .then(|| Pinned::new(self.shard, Record { sent, ..record }, self.batch()))
+    }
+
+    fn least_number(&self, core: &NodeState) -> u64 {
+        core.takeovers_of(self.shard) << TAKEOVER_BIT
+    }
+
     /// Pins a slot and takes a step in it. Returns `None` for a slot that a job is moving.
     pub(super) fn edit<T>(
         &mut self,
@@ -231,22 +244,17 @@ impl Splits {
         slot: Slot,
         step: impl FnOnce(&mut Pinned, &[u64]) -> T,
     ) -> Option<T> {
-        let (steering, batch) = (self.steering(core, slot), self.batch());
         if !self.pinned.contains_key(&slot) {
-            if core.is_moved_by_job(slot) {
-                return None;
-            }
-            let role = core.myself().slots.contains(slot).then_some(Role::Sole);
-            let record = Record { role, ..self.numbers.remove(&slot).unwrap_or_default() };
-            self.pinned.insert(slot, Pinned::new(self.shard, record, batch));
+            self.pinned.insert(slot, self.unpinned(core, slot)?);
+            self.numbers.remove(&slot);
             self.unwritten.insert(slot);
         }
+        let (steering, least) = (self.steering(core, slot), self.least_number(core));
         let pinned = self.pinned.get_mut(&slot)?;
         pinned.steer(steering);
         let outline = |it: &Record<u64, Key>| (it.role, it.sent, it.call.is_some(), it.seen.clone());
         let before = outline(&pinned.split.record);
         if pinned.split.record.call.is_none() && pinned.split.founding.is_none() {
-            let least = core.takeovers_of(self.shard) << TAKEOVER_BIT;
             pinned.split.record.sent = before.1.max(least);
         }
         let result = step(pinned, &self.peers);
