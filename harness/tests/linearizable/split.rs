@@ -71,7 +71,12 @@ fn each_key_has_one_server_through_a_move_its_abort_and_a_late_ask() -> io::Resu
     answers(
         &rig,
         1,
-        &[("ASKING; SET @new 3", "OK"), ("ASKING; SET @a 9", "ASK"), ("MGET @new @a", "TRYAGAIN")],
+        &[
+            ("ASKING; SET @new 3", "OK"),
+            ("ASKING; SET @a 9", "ASK"),
+            ("SET @a 9", "MOVED"),
+            ("MGET @new @a", "TRYAGAIN"),
+        ],
     );
     watcher.ask(&["MULTI"])?;
     watcher.ask(&["INCR", &format!("{}b", key())])?;

@@ -52,12 +52,15 @@ impl Splits {
         let pinned = self.pinned.get_mut(&slot).filter(|_| core.is_master() && steering.owner.is_some())?;
         pinned.steer(steering);
         let is_offering = matches!(pinned.split.record.call, Some((_, Call::Home))) && pinned.age < 2;
+        // A guest serves its keys without ASKING. As in Redis, the table then names the owner by MOVED.
+        let is_for_owner = !request.is_asking && pinned.split.record.role == steering.owner.map(Role::Home);
         let misses_key = request.keys.iter().any(|key| !keys.has(key));
         let messages = match pinned.split.route(request, &Host::new(slot, keys, &[])) {
             // After SETSLOT MIGRATING a missing key gets ASK, unless the target is slow or refuses.
             Route::Serve if is_offering && misses_key => Vec::new(),
             Route::Serve => return Some(Answer::Route(crate::Route::Serve)),
             Route::TryAgain => return Some(Answer::Route(crate::Route::TryAgain)),
+            Route::Ask(_) if is_for_owner => return None,
             Route::Ask(peer) => return Some(Answer::Route(redirection(core, slot, peer))),
             Route::Moved(_) => return None,
             Route::Wait => Vec::new(),
