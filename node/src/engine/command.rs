@@ -146,6 +146,9 @@ const WITHOUT_DATA: &str = "acl asking auth bgrewriteaof bgsave client cluster c
     memory|malloc-stats memory|purge memory|stats module monitor multi ping psubscribe psync publish pubsub \
     punsubscribe quit readonly readwrite replconf replicaof reset role save script select shutdown slaveof \
     slowlog spublish ssubscribe subscribe sunsubscribe sync time unsubscribe unwatch watch";
+/// The subcommands of DEBUG that only set how the server behaves. The table has no entries for them, as in Redis.
+const DEBUG_WITHOUT_DATA: &str = "aof-flush-sleep drop-cluster-packet-filter help log pause-cron set-active-expire \
+    set-disable-deny-scripts set-skip-checksum-validation sleep";
 /// The exceptions among the subcommands of CLUSTER. The slots of a shard count as its data.
 const WITH_DATA: &str = "addslots addslotsrange countkeysinslot delslots delslotsrange flushslot flushslots \
     getkeysinslot slot-stats";
@@ -320,16 +323,19 @@ impl Command {
         });
         let subs = subs.collect();
         let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
+        let with =
+            |flags| Self { spec, full_name, subs: HashMap::default(), id, flags, variants: Box::default() };
         let variant = |declared: usize| {
             let undeclared =
                 flags & !DECLARED.iter().fold(Flag::MayPropagate as u32, |all, f| all | *f as u32);
             let chosen = DECLARED.iter().enumerate().filter(|(i, _)| declared >> i & 1 == 1);
-            let flags = chosen.fold(undeclared, |all, (_, flag)| all | *flag as u32);
-            Self { spec, full_name, subs: HashMap::default(), id, flags, variants: Box::default() }
+            with(chosen.fold(undeclared, |all, (_, flag)| all | *flag as u32))
         };
-        let is_script = flags & Flag::IsScript as u32 != 0;
-        let variants =
-            if is_script { (0..1 << DECLARED.len()).map(variant).collect() } else { Box::default() };
+        let variants = match full_name {
+            _ if flags & Flag::IsScript as u32 != 0 => (0..1 << DECLARED.len()).map(variant).collect(),
+            "debug" => [with(flags & !USES_DATA)].into(),
+            _ => Box::default(),
+        };
         Self { spec, full_name, subs, id, flags, variants }
     }
 
@@ -341,6 +347,18 @@ impl Command {
         let runs_stale = script.has(Flags::ALLOW_STALE);
         let declared = usize::from(writes) | usize::from(denies_oom) << 1 | usize::from(runs_stale) << 2;
         self.variants.get(declared).unwrap_or(self)
+    }
+
+    /// Whether its properties depend on its arguments.
+    #[inline]
+    pub(super) fn has_variants(&self) -> bool {
+        !self.variants.is_empty()
+    }
+
+    /// Returns this command, which is DEBUG, with the properties of a subcommand.
+    pub(super) fn debugging(&self, args: Args<'_>) -> &Self {
+        let is_without_data = DEBUG_WITHOUT_DATA.split(' ').any(|it| args.is(1, it));
+        self.variants.first().filter(|_| is_without_data).unwrap_or(self)
     }
 
     /// Whether it has a property.

@@ -85,6 +85,7 @@ fn check_all(
     check_route(server, client, command, args, is_late)?;
     check_service(server, client, command, args)?;
     if is_late && is_refused_late(server, client, command) {
+        check_stop(server, client, command, args, true)?;
         return retry(command, DELAYED);
     }
     check_pauses(server, client, command, args)?;
@@ -138,7 +139,11 @@ fn find_command(control: &mut Control, client: Place, args: Args<'_>) -> Check<&
     if !command.fits(args.len()) {
         return refuse(command, wrong_arity(command).into_bytes());
     }
-    Continue(if command.has(Flag::IsScript) { control.scripts.declaring(command, args) } else { command })
+    Continue(match command.has_variants() {
+        false => command,
+        true if command.has(Flag::IsScript) => control.scripts.declaring(command, args),
+        true => command.debugging(args),
+    })
 }
 
 /// Checks that the client may send the command.
@@ -374,9 +379,7 @@ fn end_of_migrate(server: &Server<'_>, client: Place, command: &Command, args: A
 #[inline(always)]
 fn check_shard(server: &mut Server<'_>, client: Place, command: &'static Command, args: Args<'_>) -> Check {
     if server.control.commit.gate.holds_output() && command.uses_data() {
-        if let Some(text) = server.control.routes.as_ref().and_then(|routes| routes.own_stop()) {
-            return refuse(command, format!("-CLUSTERDOWN {text}").into_bytes());
-        }
+        check_stop(server, client, command, args, false)?;
         if waits_for_stream(server, client, command, args) {
             return wait(Reason::Stream);
         }
@@ -393,6 +396,28 @@ fn check_shard(server: &mut Server<'_>, client: Place, command: &'static Command
         }
     }
     Continue(())
+}
+
+/// Checks that a request does not use the data of a master whose shard has stopped. A flush waits first, because
+/// scripts send it right after a start, when the stop lasts only a moment.
+fn check_stop(
+    server: &Server<'_>,
+    client: Place,
+    command: &'static Command,
+    args: Args<'_>,
+    is_late: bool,
+) -> Check {
+    let Some(text) = server.control.routes.as_ref().and_then(|routes| routes.own_stop()) else {
+        return Continue(());
+    };
+    let runs = |test: fn(&Command) -> bool| {
+        runs_any(&server.control.clients[client], command, args, |it, _| test(it))
+    };
+    match () {
+        () if !command.uses_data() || command.has(Flag::IsExec) && !runs(Command::uses_data) => Continue(()),
+        () if !is_late && runs(Command::is_flush) => wait(Reason::Stream),
+        () => refuse(command, format!("-CLUSTERDOWN {text}").into_bytes()),
+    }
 }
 
 /// Whether a request at a linearizable master waits for the end of a pause, because it needs a mark or a

@@ -64,7 +64,7 @@ pub(crate) enum Reason {
     StoppedWrites,
     /// The request writes to the slot of a MIGRATE that waits for a replica.
     Migrate { until_ms: i64 },
-    /// A linearizable master cannot add to its stream what the request needs.
+    /// A linearizable master cannot add to its stream what the request needs, or has stopped.
     Stream,
     /// A replica of a linearizable shard has asked its master for a lease.
     Lease,
