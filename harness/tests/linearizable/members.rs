@@ -156,6 +156,38 @@ fn the_last_member_does_not_leave_and_a_replica_with_a_quorum_does() -> io::Resu
     has_members(&rig, &[1, 4, 5])
 }
 
+/// The last nodes are members of their shard when most of its voters have gone.
+#[test]
+#[ignore = "slow"]
+fn all_nodes_can_be_reset_one_by_one() -> io::Result<()> {
+    for way in ["HARD", "SOFT"] {
+        let rig = start()?;
+        insist(&rig, &["SET", &key(), "1"])?;
+        for at in [1, 4, 2, 5, 3, 0] {
+            // A replica refuses this.
+            let _ = rig.node(at).ask("FLUSHALL");
+            rig.node(at).ask(&format!("CLUSTER RESET {way}"))?;
+            assert_eq!(rig.node(at).info("cluster_known_nodes")?, "1");
+        }
+    }
+    Ok(())
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_stopped_master_runs_what_uses_no_data_and_says_why_it_does_not_flush() -> io::Result<()> {
+    let mut rig = start()?;
+    insist(&rig, &["SET", &key(), "1"])?;
+    rig.network.isolate(&[0]);
+    rig.process(3).kill();
+    shows(&rig, 0, "view_stop", "no-quorum")?;
+    rig.node(0).ask("DEBUG SLEEP 0")?;
+    for line in ["DEBUG DIGEST", "FLUSHALL"] {
+        assert!(error_of(&rig, 0, line).contains("CLUSTERDOWN This shard has stopped"), "{line}");
+    }
+    Ok(())
+}
+
 #[test]
 #[ignore = "slow"]
 fn a_spare_replica_leaves_its_view_for_a_master_without_replicas() -> io::Result<()> {

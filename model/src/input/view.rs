@@ -57,6 +57,8 @@ pub enum Input {
     KeepsFiles,
     /// An operator has taken note of the accepted losses.
     ClearsLosses,
+    /// A RESET waits until this node is no member and no voter. With `false` it has gone.
+    Resets(bool),
 }
 
 impl Input {
@@ -64,6 +66,7 @@ impl Input {
     pub fn withdrawal(&self) -> Option<Self> {
         match self {
             Self::Resigns(Some(Resignation::Leaves)) => Some(Self::Resigns(None)),
+            Self::Resets(true) => Some(Self::Resets(false)),
             Self::AsksForOwners(true) => Some(Self::AsksForOwners(false)),
             Self::Moves(Some(_)) | Self::Called(_, Call::Moves) => Some(Self::Moves(None)),
             _ => None,

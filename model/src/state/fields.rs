@@ -103,6 +103,8 @@ node_state! {
         comparison: Option<Box<super::views::Comparison>>, since 22 => kept;
         /// Present while the node has `cluster-linearizable auto`.
         auto: Option<Box<super::views::Auto>>, since 22 => kept;
+        /// The nodes at which a RESET waits, myself included. They are to vote in no further view.
+        resetting: BTreeSet<NodeId>, since 22;
     }
 
     // Traces and digests leave these out. They have their default values in a new node.

@@ -320,6 +320,7 @@ impl NodeState {
             map.iter().filter(|(_, n)| *n == id).map(|(&s, _)| s).collect()
         };
         self.replaced_by.take_if(|successor| successor == id);
+        self.resetting.remove(id);
         for slot in open(&self.migrating) {
             self.set_migrating(slot, None);
         }

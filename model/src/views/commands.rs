@@ -62,15 +62,24 @@ impl NodeState {
             // A command that is refused anyway ends no guarantee.
             return (!matches!(self.ordinary_reply(command, config, keys), Reply::Error(_))).then_some(input);
         }
-        self.shard_view()?;
-        if *command == Command::Failover(Failover::Takeover) && self.may_take_over().is_ok() {
+        if *command == Command::Failover(Failover::Takeover)
+            && self.shard_view().is_some()
+            && self.may_take_over().is_ok()
+        {
             let has_heard = views.inquiry.as_ref().is_some_and(|it| self.has_heard_all(it));
             let is_ready = has_heard && (views.copy != 0 || !views.is_wanted);
             return (!is_ready).then_some(Input::AsksForOwners(true));
         }
-        let waits = self.leaves_with(command) && self.is_member() && !self.is_sole_member();
-        (waits && self.ordinary_reply(command, config, keys) == Reply::Ok)
-            .then_some(Input::Resigns(Some(Resignation::Leaves)))
+        let (waits, input) = match command {
+            Command::Reset { .. } => (self.shares_view() || self.votes_beside_others(), Input::Resets(true)),
+            _ => (self.shares_view() && self.leaves_with(command), Input::Resigns(Some(Resignation::Leaves))),
+        };
+        (waits && self.ordinary_reply(command, config, keys) == Reply::Ok).then_some(input)
+    }
+
+    /// Whether this node is one of several members, and so needs a view without it before it leaves.
+    pub fn shares_view(&self) -> bool {
+        self.is_member() && !self.is_sole_member()
     }
 
     /// Refuses a command, executes it, or prepares for its ordinary rules and returns `None`.
@@ -135,6 +144,7 @@ impl NodeState {
             ));
         }
         self.leave_shard();
+        self.resetting.remove(&self.me);
         if *command == (Command::Reset { hard: true }) {
             // The votes are those of my old name.
             let views = self.views_mut();

@@ -61,6 +61,14 @@ impl NodeState {
         }
     }
 
+    /// Asks all shards for views without me, or takes that back. If most voters were reset one by one, the others could
+    /// else never leave.
+    pub(super) fn prepare_reset(&mut self, waits: bool) {
+        self.resign(waits.then_some(Resignation::Leaves));
+        let is_news = if waits { self.resetting.insert(self.me) } else { self.resetting.remove(&self.me) };
+        self.others().into_iter().filter(|_| is_news).for_each(|id| self.send_status(id, None));
+    }
+
     pub(super) fn tell_members(&mut self) {
         let members: Vec<NodeId> =
             self.shard_view().iter().flat_map(|view| view.members()).map(|it| it.node).collect();
@@ -93,10 +101,14 @@ impl NodeState {
             knows,
         };
         self.call_about_view(to, Call::Status { status, asks: self.status_of(&to).is_none() });
+        if self.resetting.contains(&self.me) {
+            self.call_about_view(to, Call::Resets);
+        }
     }
 
     pub(super) fn read_status(&mut self, from: NodeId, status: Status, asks: bool) {
         self.views_mut().statuses.insert(from, status.clone());
+        self.resetting.remove(&from);
         // The sender must also hear that I have turned the setting off.
         if asks || !self.speaks_of_views() && (status.is_wanted || !status.knows.is_empty()) {
             self.send_status(from, None);

@@ -41,6 +41,7 @@ impl NodeState {
             Input::CaughtUp(member, offset) => self.caught_up(member, offset, cx),
             Input::Impatient => self.stop_awaiting_copies(cx),
             Input::Resigns(why) => self.resign(why),
+            Input::Resets(waits) => self.prepare_reset(waits),
             Input::AsksForOwners(goes_on) => self.ask_for_owners(goes_on),
             Input::Passed(Ticket::Outbid) => self.outbid_rival(cx),
             Input::Passed(Ticket::Terms(job)) => {
@@ -92,6 +93,10 @@ impl NodeState {
             Call::AskReach => return self.note_asker(from),
             Call::Reach(report) => return self.note_report(from, report),
             Call::Moves => return self.note_mover(self.shard_view().and(Some(from))),
+            Call::Resets => {
+                self.resetting.insert(from);
+                None
+            }
             Call::AskOwners(shard) => Some(self.tell_owners(shard)),
             Call::Owners { of, elsewhere } => return self.read_owners(from, of, &elsewhere),
         };

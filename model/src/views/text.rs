@@ -156,6 +156,7 @@ impl fmt::Display for Call {
                 offer.iter().try_for_each(tell)
             }
             Self::Moves => f.write_str("MOVES"),
+            Self::Resets => f.write_str("RESETS"),
         }
     }
 }
@@ -163,7 +164,7 @@ impl fmt::Display for Call {
 impl Call {
     /// Returns the body of the bus message that carries this call.
     pub fn body(&self) -> Body {
-        let id = if matches!(self, Self::AskReach | Self::Reach(_) | Self::Moves) {
+        let id = if matches!(self, Self::AskReach | Self::Reach(_) | Self::Moves | Self::Resets) {
             MODULE_OF_REACH
         } else {
             MODULE
@@ -212,6 +213,7 @@ impl Call {
             ["OWNERS", of, slots] => Self::Owners { of: stamp(of)?, elsewhere: parse_slots(slots)? },
             ["ASK-REACH"] => Self::AskReach,
             ["MOVES"] => Self::Moves,
+            ["RESETS"] => Self::Resets,
             ["REACH", of, reach, has_restarted, ref offer @ ..] => Self::Reach(Report {
                 of: stamp(of)?,
                 reach: optional(reach, progress)?,

@@ -16,8 +16,10 @@ impl NodeState {
     /// writes for. It breaks the tie with that one, so it can still go on alone.
     pub(super) fn with_voters(&self, view: View) -> View {
         let former = self.shard_view();
-        let takes_part =
-            |id: &NodeId| self.has_setting(id) || former.is_some_and(|it| it.voters.contains(id));
+        let takes_part = |id: &NodeId| {
+            !self.resetting.contains(id)
+                && (self.has_setting(id) || former.is_some_and(|it| it.voters.contains(id)))
+        };
         // The master that this view replaces still has slots in my table.
         let is_master = |id: &NodeId| {
             *id == self.me
@@ -44,6 +46,12 @@ impl NodeState {
             _ => Masters::NONE,
         };
         View { voters, masters, ..view }
+    }
+
+    /// Whether a shard with other voters counts on my vote.
+    pub(super) fn votes_beside_others(&self) -> bool {
+        let counts = |view: &View| view.voters.len() > 1 && view.voters.contains(&self.me);
+        self.views.iter().flat_map(|it| it.live()).any(|view| counts(view) && self.reaches(&view.master.node))
     }
 
     pub(super) fn has_failed(&self, node: &NodeId) -> bool {

@@ -390,7 +390,8 @@ impl Watch {
     fn wants_voters(&mut self, core: &NodeState, view: &View, facts: &Facts<'_>) -> bool {
         let next = core.with_voters(view.clone());
         let is_better = next != *view && !is_moving_slots(core) && next.is_quorum(|id| core.reaches(id));
-        let has_lost_voter = view.voters.iter().any(|id| core.peer(id).is_none());
+        let has_lost_voter =
+            view.voters.iter().any(|id| core.peer(id).is_none() || core.resetting.contains(id));
         let delay = match view.voters.iter().any(|id| core.has_failed(id) && !next.voters.contains(id)) {
             _ if has_lost_voter => 0,
             true => facts.node_timeout_ms,

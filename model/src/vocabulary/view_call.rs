@@ -90,6 +90,8 @@ pub enum Call {
     Reach(Report),
     /// The sender has no views, and an operator moves a slot between it and the receiver.
     Moves,
+    /// The sender is about to be reset, so it will vote no more. That holds until its next status.
+    Resets,
 }
 
 /// How far the data of a node goes.

@@ -21,6 +21,8 @@ use crate::engine::{Close, Control, Place, Server, Shared};
 const WISH_MS: Millis = 5 * CRON_MS;
 /// A move with a shard of the other kind waits this long for a last view.
 const MOVE_MS: Millis = 2000;
+/// The RESET of a mere voter waits this long. Shards that have forgotten the node tell it no further view.
+const VOTER_MS: Millis = 500;
 /// The time between two attempts to store a name.
 const NAMING_MS: Millis = 1000;
 
@@ -153,8 +155,11 @@ impl Cluster {
     ) -> bool {
         let (now, id) = (self.now(), server.control.clients[client].id);
         let since = self.watching.asker.take_if(|(asker, _)| *asker == id).map_or(now, |(_, since)| since);
-        let limit =
-            |input: &Input| if let Input::Moves(_) = input { MOVE_MS } else { self.node_timeout + WISH_MS };
+        let limit = |input: &Input| match input {
+            Input::Moves(_) => MOVE_MS,
+            Input::Resets(_) if !self.core.shares_view() => VOTER_MS,
+            _ => self.node_timeout + WISH_MS,
+        };
         let Some(input) = input.filter(|input| now - since <= limit(input)) else { return false };
         self.watching.asker.get_or_insert((id, since));
         self.view_input(server, input);

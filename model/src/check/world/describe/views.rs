@@ -79,6 +79,8 @@ impl World {
             Input::Resigns(Some(Resignation::Files)) => "resigns, because it cannot write its files".into(),
             Input::Resigns(Some(_)) => "asks for a view without itself".into(),
             Input::Resigns(None) => "takes its resignation back".into(),
+            Input::Resets(true) => "asks for views in which it is no member and no voter".into(),
+            Input::Resets(false) => "gives its RESET up".into(),
             Input::AsksForOwners(true) => "asks the other nodes before a TAKEOVER".into(),
             Input::AsksForOwners(false) => "gives its TAKEOVER up".into(),
             Input::Passed(Ticket::Terms(_)) => {
@@ -129,6 +131,7 @@ impl World {
             Call::Reach(report) if report.offer.is_some() => "an offer of data".into(),
             Call::Reach(_) => "REACH".into(),
             Call::Moves => "MOVES".into(),
+            Call::Resets => "RESETS".into(),
         }
     }
 
