@@ -148,7 +148,9 @@ impl Splits {
             _ => return,
         };
         for slot in named {
-            self.pinned.entry(*slot).and_modify(|pinned| (pinned.hold, pinned.wish) = (0, None));
+            let Some(pinned) = self.pinned.get_mut(slot) else { continue };
+            (pinned.hold, pinned.wish) = (0, None);
+            pinned.is_added = matches!(command, Command::AddSlots(_)) && pinned.split.record.role.is_none();
         }
     }
 

@@ -89,6 +89,8 @@ pub(super) struct Pinned {
     pub(super) pause: (u32, u32),
     /// The ticks for which a command that takes the slot still waits for the offer of its owner, once that was asked.
     pub(super) wish: Option<u32>,
+    /// Whether ADDSLOTS has claimed the slot, and the shard has had no role since.
+    pub(super) is_added: bool,
     /// Whether the keys of the open call replace those of the peer.
     pub(super) replaces: bool,
     /// The number of the last refused call, and the peer's reason.
@@ -162,7 +164,17 @@ impl Pinned {
     pub(super) fn new(me: u64, record: Record<u64, Key>, since: u64) -> Self {
         let split = Split::new(me, record, Steering { owner: None, mark: None });
         // An open call is repeated at the next tick.
-        Self { split, since, age: 1, hold: 0, pause: (0, 1), wish: None, replaces: false, refusal: None }
+        Self {
+            split,
+            since,
+            age: 1,
+            hold: 0,
+            pause: (0, 1),
+            wish: None,
+            is_added: false,
+            replaces: false,
+            refusal: None,
+        }
     }
 
     pub(super) fn steer(&mut self, steering: Steering<u64>) {
@@ -259,6 +271,7 @@ impl Splits {
         }
         let result = step(pinned, &self.peers);
         let after = outline(&pinned.split.record);
+        pinned.is_added &= after.0.is_none();
         let creates_keys = |role| matches!(role, Some(Role::Sole | Role::Home(_)));
         if creates_keys(before.0) && !creates_keys(after.0) {
             self.left.push(slot);
@@ -294,6 +307,11 @@ impl Splits {
         } else {
             self.ready.push(parcel);
         }
+    }
+
+    /// Whether a slot that ADDSLOTS has claimed is not served yet. Scripts wait for the state ok before they write.
+    pub fn awaits_founding(&self, core: &NodeState) -> bool {
+        self.pinned.iter().any(|(slot, it)| it.is_added && core.myself().slots.contains(*slot))
     }
 
     /// Returns the further lines of CLUSTER INFO, while a slot is pinned.

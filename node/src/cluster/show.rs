@@ -103,7 +103,10 @@ impl Cluster {
 fn info(cluster: &Cluster, call: &mut Call<'_>) {
     let mut statistics = cluster.statistics;
     statistics.links_over_limit = cluster.links.over_limit;
-    let ordinary = cluster.shown(call.control.cluster_offset(), true).info().text(&statistics);
+    let mut info = cluster.shown(call.control.cluster_offset(), true).info();
+    info.state_ok &=
+        !(cluster.config.require_full_coverage && call.control.splits.table.awaits_founding(&cluster.core));
+    let ordinary = info.text(&statistics);
     let is_current = call.control.current_data().is_some() && !call.control.is_ending();
     call.reply.verbatim(
         ordinary + &cluster.core.view_info(is_current) + &call.control.splits.table.info(&cluster.core),
