@@ -163,6 +163,7 @@ fn all_nodes_can_be_reset_one_by_one() -> io::Result<()> {
     for way in ["HARD", "SOFT"] {
         let rig = start()?;
         insist(&rig, &["SET", &key(), "1"])?;
+        rig.node(4).ask("CONFIG SET cluster-replica-no-failover yes")?;
         for at in [1, 4, 2, 5, 3, 0] {
             // A replica refuses this.
             let _ = rig.node(at).ask("FLUSHALL");

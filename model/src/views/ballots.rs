@@ -238,7 +238,11 @@ impl NodeState {
             }
         });
         self.routes_changed();
-        if view.is_last && self.auto.is_some() && self.myself().slot_count > 0 {
+        if view.is_last
+            && self.auto.is_some()
+            && self.myself().slot_count > 0
+            && !self.resetting.contains(&self.me)
+        {
             let why = " It works with a node that lacks cluster-linearizable, which CLUSTER INFO names.";
             self.emit_for_view(Effect::Warn((view.in_words() + why).into()));
         } else if !view.is_last || view.master.node != self.me || self.myself().slot_count > 0 {

@@ -135,7 +135,10 @@ impl NodeState {
         if let Some(view) = self.shard_view().filter(|_| self.is_sole_member()) {
             // It has no key, and is its own only voter.
             let stamp = Stamp { number: view.stamp.number.saturating_add(1), ..view.stamp };
-            self.announce_view(View { stamp, is_last: true, ..view.clone() }, cx);
+            let last = View { stamp, is_last: true, ..view.clone() };
+            // The log would else blame a node without the setting.
+            self.resetting.insert(self.me);
+            self.announce_view(last, cx);
         } else if self.is_member() {
             return Some(Err(
                 "This node may have the last copy of its shard, and the voters have not chosen a view \

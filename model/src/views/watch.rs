@@ -282,7 +282,9 @@ impl Watch {
                     || core.has_shorter_files(&it.node, view.stamp)
             };
             let is_late = now - self.since > facts.node_timeout_ms || view.replicas.iter().all(stays_behind);
-            views.resignation == Some(Resignation::Restarted) && is_late
+            // A sole member needs no successor for its RESET.
+            let resets = core.resetting.contains(&core.me) && view.replicas.iter().all(stays_behind);
+            views.resignation == Some(Resignation::Restarted) && is_late || resets
         } else {
             plan.drops = view
                 .replicas
