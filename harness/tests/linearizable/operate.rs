@@ -46,6 +46,8 @@ fn a_plan_knows_the_guarantee_and_its_limits() -> io::Result<()> {
         let text = said(&format!("plan {reshard} --migration key-by-key --by {by}"));
         assert!(text.contains("theorem of the split") && !text.contains("NOT SAFE"), "{text}");
     }
+    let json = said(&format!("plan {reshard} --migration key-by-key --json"));
+    assert!(json.replace(' ', "").contains(r#""evidence":"sampled""#), "{json}");
     let text = said(&format!("cluster {} --migration key-by-key --yes", reshard.replace("0-9", "10-19")));
     assert!(text.contains("SAFE against") && text.contains("[OK]"), "{text}");
 

@@ -56,8 +56,10 @@ pub(super) struct Moves<'a> {
     pub(super) reads: Option<String>,
 }
 
-const BESIDE_SPLIT: &str = "the split together with the ballots of its shards: each is proved alone, and only tests of \
-    real nodes join them. The proof of the split leaves out a TAKEOVER, and how a slot's claim follows its role";
+const BESIDE_SPLIT: [&str; 2] = [
+    "the split together with the ballots of its shards (only tests of real nodes join them)",
+    "the split beside a TAKEOVER and how claims follow its roles (explored or sampled, and not proved)",
+];
 
 impl<'a> Moves<'a> {
     /// Reads the nodes, and finds out which ways are possible.
@@ -395,7 +397,7 @@ impl<'a> Moves<'a> {
         let is_split = atomic.is_none() && notes.has_guarantee() && !pairs.is_empty();
         let mut report = if is_split || pairs.is_empty() && notes.theorem.is_some() {
             let mut not_tried = limits.faults.beyond_theorem();
-            not_tried.splice(..0, is_split.then(|| BESIDE_SPLIT.into()));
+            not_tried.splice(..0, BESIDE_SPLIT.into_iter().filter(|_| is_split).map(String::from));
             Report::new(Answer::new(&self.cluster, &self.entry, limits, self.tool, not_tried), notes)
         } else {
             notes.not_tried.extend(slots::not_in_worlds(&self.cluster, self.moves, &way, limits.faults));
@@ -403,6 +405,9 @@ impl<'a> Moves<'a> {
             study::answer_with(&self.cluster, &self.entry, &parts, (limits, way), notes, self.before_search)?
         };
         (report.answer.change, report.is_split) = (change, is_split);
+        if is_split && report.evidence == Evidence::Proved {
+            report.evidence = Evidence::Sampled;
+        }
         Ok(report)
     }
 
