@@ -6,39 +6,42 @@ out, and hardly depends on the load of the machine.
 """
 
 import argparse
-import os
-import signal
+import subprocess
 from pathlib import Path
 
 from common import Server
-from launch import folder, started, wait_for
+from launch import folder, started
 
 KEYS = 1000
-# The start and the end of a node cost the same in both runs, so the difference has only requests.
-SHORT_RUN, LONG_RUN = 8_000, 40_000
+REQUESTS = 64_000
+# A node takes the memory of valgrind for waste, and would defragment its data at random times.
+OPTIONS = "--cluster-enabled yes --cluster-linearizable no --io-uring no --activedefrag no"
 ROWS = [(command, depth) for depth in (1, 16) for command in ("GET", "SET")]
 
 
-def count(program: Path, command: str, depth: int, requests: int) -> int:
-    """Returns the instructions of a node that gets this number of requests, `depth` at a time."""
+def count(program: Path, command: str, depth: int) -> int:
+    """Returns the instructions for one request, if the node gets `depth` at a time."""
     with folder() as place:
-        result = Path(place, "counts")
-        valgrind = ("valgrind", "-q", "--tool=cachegrind", "--cache-sim=no", f"--cachegrind-out-file={result}")
+        valgrind = ("valgrind", "-q", "--tool=callgrind", f"--callgrind-out-file={place}/counts")
         server = Server(program.name, (*valgrind, str(program)), "hardened")
-        with started(server, "--cluster-enabled", "yes", "--io-uring", "no", "--cluster-linearizable", "no") as node:
+        with started(server, *OPTIONS.split()) as node:
             node.ask("CLUSTER ADDSLOTSRANGE 0 16383")
             node.wait_for("CLUSTER INFO", "cluster_state:ok")
             for key in range(KEYS):
                 node.ask(f"SET key:{key:06} value")
             expected = (b"$5\r\nvalue\r\n" if command == "GET" else b"+OK\r\n") * depth
-            for first in range(0, requests, depth):
+            control(node.pid, "--zero")
+            for first in range(0, REQUESTS, depth):
                 node.stream.write(b"".join(request(command, it % KEYS) for it in range(first, first + depth)))
                 node.stream.flush()
                 if (reply := node.stream.read(len(expected))) != expected:
                     raise SystemExit(f"{command} got {reply!r}")
-            os.kill(node.pid, signal.SIGTERM)
-            wait_for("valgrind has written", lambda: result.exists() and "summary:" in result.read_text())
-        return int(result.read_text().rsplit("summary:", 1)[1])
+            control(node.pid, "--dump")
+        return int(Path(place, "counts.1").read_text().rsplit("totals:", 1)[1]) // REQUESTS
+
+
+def control(pid: int, option: str) -> None:
+    subprocess.run(["callgrind_control", option, str(pid)], check=True, capture_output=True)
 
 
 def request(command: str, key: int) -> bytes:
@@ -53,8 +56,8 @@ def main() -> None:
     print("| request | pipeline |", " | ".join(it.name for it in programs), "|")
     print("|---" * (len(programs) + 2) + "|")
     for command, depth in ROWS:
-        extra = [count(it, command, depth, LONG_RUN) - count(it, command, depth, SHORT_RUN) for it in programs]
-        cells = [f"{it // (LONG_RUN - SHORT_RUN):,} ({it / extra[0] - 1:+.1%})" for it in extra]
+        counts = [count(it, command, depth) for it in programs]
+        cells = [f"{it:,} ({it / counts[0] - 1:+.1%})" for it in counts]
         print(f"| {command} | {depth} |", " | ".join(cells), "|", flush=True)
 
 
