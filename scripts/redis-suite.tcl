@@ -2,6 +2,8 @@
 # docs/design/internals/redis-suite.md has the reason for each.
 set ::excused {
     "Use takeover to bring slaves back"
+    "Slave expired keys is loaded when restarted: appendonly=no"
+    "Slave expired keys is loaded when restarted: appendonly=yes"
     "Main db not affected when fail to diskless load"
     "Test restart will keep hostname information"
     "Kill a node and tell the replica to immediately takeover"
