@@ -257,18 +257,18 @@ fn redis_cli_creates_grows_and_shrinks_a_cluster() -> io::Result<()> {
 #[test]
 #[ignore = "slow"]
 fn a_master_is_ok_only_once_it_serves_its_added_slots() -> io::Result<()> {
-    let mut cluster = Cluster::start(2, &slotproof(), &["--cluster-linearizable", "yes"], false)?;
+    let cluster = Cluster::start(2, &slotproof(), &["--cluster-linearizable", "yes"], false)?;
     cluster.meet()?;
     cluster
         .wait("each node has a view", |it| it.all(|node| Ok(node.info("cluster_linearizable")? == "on")))?;
-    cluster.nodes[1].kill();
+    cluster.nodes[1].pause()?;
     cluster.nodes[0].ask("CLUSTER ADDSLOTSRANGE 0 16383")?;
     let set = format!("SET {} 1", key());
     wait_for("a write waits", || {
         Ok(cluster.nodes[0].ask(&set).is_err_and(|e| e.to_string().contains("TRYAGAIN")))
     })?;
     assert_eq!(cluster.nodes[0].info("cluster_state")?, "fail");
-    cluster.nodes[1].restart()?;
+    cluster.nodes[1].resume()?;
     wait_for("the master is ok", || Ok(cluster.nodes[0].info("cluster_state")? == "ok"))?;
     cluster.nodes[0].ask(&set).map(drop)
 }
