@@ -17,7 +17,9 @@ use self::without_history::{
     deletions_during_a_repetition, deletions_during_an_introduction, expiry_before_an_introduction,
     two_heirs,
 };
-use crate::support::{LIMIT, done, key_of, redis_8, refused, says, tool, valkey, with_default_guarantee};
+use crate::support::{
+    LIMIT, done, key_of, redis_8, refused, says, slotproof, tool, valkey, with_default_guarantee,
+};
 
 const DATA: DataSet = DataSet(300);
 /// The hosts of three masters, and then those of their replicas.
@@ -150,6 +152,9 @@ impl Site {
 
     fn is_healed_by(&self, line: &str) -> io::Result<()> {
         says(&self.tool(line, 0)?, &["[OK] The cluster is in order."]);
+        self.cluster.wait("each replica is a member of its shard", |c| {
+            c.all(|it| Ok(!text(it, "CLUSTER INFO")?.contains("cluster_view_is_member:0")))
+        })?;
         says(&self.tool("audit ONE", 0)?, &["6 nodes answer, 0 do not", "the 3 masters"]);
         DATA.verify(&mut self.client()?)?;
         self.cluster.wait("each MEET is answered", |c| {
@@ -422,14 +427,15 @@ fn old_addresses_of_each_other(program: Program) -> io::Result<()> {
     site.is_healed_by("cluster fix ALL --yes")
 }
 
+/// A case with `slotproof` turns the guarantee off. It needs old data that a node shows, or a failover that stalls.
 macro_rules! on_each_server {
-    ($($case:ident: $ours:literal, $valkey:literal;)*) => {$(
+    ($($case:ident: $program:ident, $ours:literal, $valkey:literal;)*) => {$(
         mod $case {
             #[test]
             #[cfg_attr(target_os = "linux", ignore = $ours)]
             #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
             fn slotproof() -> std::io::Result<()> {
-                super::$case(super::with_default_guarantee())
+                super::$case(super::$program())
             }
 
             #[test]
@@ -450,25 +456,25 @@ macro_rules! on_each_server {
 }
 
 on_each_server! {
-    new_addresses: "long: 5 s", "long: 5 s";
-    new_addresses_and_newer_replica: "long: 5 s", "long: 5 s";
-    deletions_before_a_repetition: "long: 5 s", "long: 5 s";
-    deletions_during_a_repetition: "long: 5 s", "needs Valkey 9.1";
-    deletions_during_an_introduction: "long: 5 s", "long: 5 s";
-    expiry_before_an_introduction: "long: 5 s", "long: 5 s";
-    one_new_address: "long: 5 s", "needs Valkey 9.1";
-    recreated_nodes: "slow", "long: 5 s";
-    recreated_master: "long: 5 s", "long: 5 s";
-    missing_replicas: "slow", "long: 5 s";
-    crowded_hosts: "long: 5 s", "needs Valkey 9.1";
-    no_conf: "slow", "long: 5 s";
-    no_conf_and_no_history: "long: 5 s", "needs Valkey 9.1";
-    some_without_conf: "long: 5 s", "long: 5 s";
-    only_copy_without_conf: "long: 5 s", "long: 5 s";
-    new_addresses_and_stale_successor: "long: 5 s", "needs Valkey 9.1";
-    new_addresses_and_empty_master: "long: 5 s", "long: 5 s";
-    most_masters_recreated: "long: 5 s", "long: 5 s";
-    lost_shard: "long: 5 s", "long: 5 s";
+    new_addresses: slotproof, "long: 5 s", "long: 5 s";
+    new_addresses_and_newer_replica: slotproof, "long: 5 s", "long: 5 s";
+    deletions_before_a_repetition: slotproof, "long: 5 s", "long: 5 s";
+    deletions_during_a_repetition: slotproof, "long: 5 s", "needs Valkey 9.1";
+    deletions_during_an_introduction: slotproof, "long: 5 s", "long: 5 s";
+    expiry_before_an_introduction: slotproof, "long: 5 s", "long: 5 s";
+    one_new_address: with_default_guarantee, "long: 5 s", "needs Valkey 9.1";
+    recreated_nodes: with_default_guarantee, "slow", "long: 5 s";
+    recreated_master: with_default_guarantee, "long: 5 s", "long: 5 s";
+    missing_replicas: with_default_guarantee, "slow", "long: 5 s";
+    crowded_hosts: with_default_guarantee, "long: 5 s", "needs Valkey 9.1";
+    no_conf: with_default_guarantee, "slow", "long: 5 s";
+    no_conf_and_no_history: with_default_guarantee, "long: 5 s", "needs Valkey 9.1";
+    some_without_conf: with_default_guarantee, "long: 5 s", "long: 5 s";
+    only_copy_without_conf: with_default_guarantee, "long: 5 s", "long: 5 s";
+    new_addresses_and_stale_successor: slotproof, "long: 5 s", "needs Valkey 9.1";
+    new_addresses_and_empty_master: slotproof, "long: 5 s", "long: 5 s";
+    most_masters_recreated: slotproof, "long: 5 s", "long: 5 s";
+    lost_shard: with_default_guarantee, "long: 5 s", "long: 5 s";
 }
 
 macro_rules! on_valkey {
