@@ -78,6 +78,25 @@ fn only_durable_copies_count() {
 }
 
 #[test]
+fn a_repeated_wait_asks_for_the_same_write() {
+    let ((master, _files), (replica, _its_files)) = (start(slotproof()), start(slotproof()));
+    follow(&mut replica.client(), &master);
+    [&master, &replica].into_iter().for_each(|it| play(it, "CONFIG SET appendonly yes -> +OK"));
+    let mut client = master.client();
+    client.send_raw(b"SET k 1\r\nWAITAOF 1 1 0\r\n");
+    assert_eq!([client.reply(), client.reply()], ["+OK", "[:1, :1]"]);
+    play(&replica, "CLIENT PAUSE 600000 WRITE -> +OK");
+    play(&master, "SET other 1 -> +OK");
+    for _ in 0..2 {
+        assert_eq!([client.run("WAITAOF 1 2 1"), client.run("WAIT 2 1")], ["[:1, :1]", ":1"]);
+    }
+    // A write counts also if the wait behind it is refused.
+    client.send_raw(b"SET k 2\r\nWAIT x 0\r\n");
+    assert_eq!([client.reply(), client.reply()], ["+OK", "-ERR value is not an integer or out of range"]);
+    assert_eq!(client.run("WAIT 1 1"), ":0");
+}
+
+#[test]
 #[ignore = "slow"]
 fn a_write_that_has_not_reached_the_file_is_not_confirmed() {
     let server = TestServer::start(&["--appendonly", "yes", "--appendfsync", "always"]);

@@ -173,8 +173,9 @@ impl Connection {
         let (now, offset) = (server.data.now_ms, server.control.replication_offset());
         self.has_woken_replicas =
             offset != offset_before && !server.control.replication.replicas().is_empty();
+        server.control.note_last_write(client, before, offset);
         let session = &mut server.control.clients[client];
-        (session.active_ms, session.last_write) = (now, Some(offset));
+        session.active_ms = now;
         self.input.release_spare();
         self.parser.release_spare();
         self.input.update_sizes(session);

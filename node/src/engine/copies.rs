@@ -46,6 +46,18 @@ impl Control {
         reply.int(copies.replicas);
     }
 
+    /// Ends a turn, before which `requests` had been propagated: the client's next WAIT asks for the stream up to
+    /// `offset`. A wait itself moves nothing, or a repeated one could count fewer copies than the first.
+    pub(crate) fn note_last_write(&mut self, client: Place, requests: u64, offset: i64) {
+        let session = &mut self.clients[client];
+        let has_only_waited = matches!(session.last_command, "wait" | "waitaof")
+            && (requests == self.propagation.requests()
+                || matches!(session.blocked, Some(Blocked { why: Waiting::Replicas { .. }, .. })));
+        if !has_only_waited {
+            session.last_write = Some(offset);
+        }
+    }
+
     /// Whether the running turn of a client has written something.
     pub(crate) fn turn_has_written(&self) -> bool {
         let propagation = &self.propagation;
