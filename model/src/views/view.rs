@@ -16,7 +16,7 @@ impl View {
     }
 
     /// Its shard and its number.
-    pub(crate) fn stamp(&self) -> Stamp {
+    pub fn stamp(&self) -> Stamp {
         self.stamp
     }
 

@@ -2,6 +2,7 @@
 //! `redis-cli --cluster fix` closes it. A solver proves the first of the specification. Worlds explore both in
 //! the real rules, and find each seeded fault.
 
+mod ballots;
 mod commands;
 mod pins;
 mod proof;

@@ -11,15 +11,15 @@ use slotproof_model::{
     Receipt, Rules, Saved, Slot, nodes_conf,
 };
 
-const SHARDS: usize = 3;
-const SLOTS: u8 = 2;
+pub(super) const SHARDS: usize = 3;
+pub(super) const SLOTS: u8 = 2;
 /// Each key is one byte, and its slot is that number modulo the slots.
-const KEYS: u8 = 4;
+pub(super) const KEYS: u8 = 4;
 const STEPS: usize = 2000;
 
 /// A broken promise of the shell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Fault {
+pub(super) enum Fault {
     ClaimChangesWithoutPin,
     ClaimChangesBeforeCommit,
     PinGoesBeforeClaim,
@@ -27,7 +27,7 @@ enum Fault {
 }
 
 #[derive(Clone, Default)]
-struct Data(BTreeMap<u8, usize>);
+pub(super) struct Data(pub(super) BTreeMap<u8, usize>);
 
 impl Keys for Data {
     fn has(&self, key: &[u8]) -> bool {
@@ -39,11 +39,11 @@ impl Keys for Data {
     }
 }
 
-fn slot_of(key: u8) -> Slot {
+pub(super) fn slot_of(key: u8) -> Slot {
     Slot::new((key % SLOTS).into())
 }
 
-struct Asked<'a>(&'a Data, &'a Splits, Option<Fault>);
+pub(super) struct Asked<'a>(pub(super) &'a Data, pub(super) &'a Splits, pub(super) Option<Fault>);
 
 impl Keyspace for Asked<'_> {
     fn keys_in_slot(&self, slot: Slot) -> u64 {
@@ -60,6 +60,15 @@ impl Keyspace for Asked<'_> {
             (Some(Fault::ClaimChangesBeforeCommit), Pin::Uncommitted) => Pin::Firm,
             (_, pin) => pin,
         })
+    }
+}
+
+pub(super) struct Random(pub(super) u64);
+
+impl Random {
+    pub(super) fn below(&mut self, count: usize) -> usize {
+        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        (self.0 >> 33) as usize % count
     }
 }
 
@@ -84,7 +93,7 @@ struct Master {
 struct Run {
     config: Config,
     fault: Option<Fault>,
-    random: u64,
+    random: Random,
     masters: Vec<Master>,
     /// Each message with its receiver, and the values that it carries.
     network: Vec<(usize, Parcel, Data)>,
@@ -92,7 +101,7 @@ struct Run {
     moved_keys: usize,
 }
 
-fn id(at: usize) -> NodeId {
+pub(super) fn id(at: usize) -> NodeId {
     NodeId::from_seed(at as u128 + 1)
 }
 
@@ -148,18 +157,12 @@ impl Run {
         Self {
             config,
             fault,
-            random: seed,
+            random: Random(seed),
             masters,
             network: Vec::new(),
             truth: Data::default(),
             moved_keys: 0,
         }
-    }
-
-    fn below(&mut self, count: usize) -> usize {
-        self.random =
-            self.random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (self.random >> 33) as usize % count
     }
 
     fn turn(&mut self, me: usize, steps: impl FnOnce(&mut Master)) {
@@ -203,7 +206,7 @@ impl Run {
         if self.fault != Some(Fault::ClaimChangesWithoutPin) {
             self.turn(me, |it| it.splits.prepare(&it.core, &command));
         }
-        if self.below(4) > 0 {
+        if self.random.below(4) > 0 {
             let len = self.masters[me].stream.len();
             self.masters[me].commit(len);
         }
@@ -213,10 +216,10 @@ impl Run {
 
     fn deliver(&mut self) {
         // Most messages arrive soon and once.
-        let at = self.network.len() - 1 - self.below(self.network.len().min(6));
-        let at = if self.below(16) == 0 { self.below(self.network.len()) } else { at };
+        let at = self.network.len() - 1 - self.random.below(self.network.len().min(6));
+        let at = if self.random.below(16) == 0 { self.random.below(self.network.len()) } else { at };
         let (to, parcel, values) =
-            if self.below(8) == 0 { self.network[at].clone() } else { self.network.remove(at) };
+            if self.random.below(8) == 0 { self.network[at].clone() } else { self.network.remove(at) };
         let mut stored = 0;
         self.turn(to, |it| {
             let delivery = it.splits.receive(&it.core, &it.data, &parcel, &|| None);
@@ -248,15 +251,15 @@ impl Run {
     }
 
     fn step(&mut self, number: usize) {
-        let (me, key) = (self.below(SHARDS), self.below(KEYS.into()) as u8);
-        let (peer, slot) = ((me + 1 + self.below(SHARDS - 1)) % SHARDS, slot_of(key));
-        match self.below(40) {
+        let (me, key) = (self.random.below(SHARDS), self.random.below(KEYS.into()) as u8);
+        let (peer, slot) = ((me + 1 + self.random.below(SHARDS - 1)) % SHARDS, slot_of(key));
+        match self.random.below(40) {
             0 => self.command(me, &format!("SETSLOT {slot} IMPORTING {}", id(peer))),
             1 => self.command(me, &format!("SETSLOT {slot} MIGRATING {}", id(peer))),
             2 => self.command(me, &format!("SETSLOT {slot} NODE {}", id(peer))),
             3 => self.command(me, &format!("SETSLOT {slot} NODE {}", id(me))),
             4 => {
-                let word = ["DELSLOTS", "ADDSLOTS"][self.below(2)];
+                let word = ["DELSLOTS", "ADDSLOTS"][self.random.below(2)];
                 self.command(me, &format!("{word} {slot}"));
             }
             5 => self.command(me, &format!("SETSLOT {slot} STABLE")),
@@ -271,7 +274,7 @@ impl Run {
                 );
             }
             8 | 9 => {
-                let [conf, data] = [(); 2].map(|()| self.below(self.masters[me].stream.len()));
+                let [conf, data] = [(); 2].map(|()| self.random.below(self.masters[me].stream.len()));
                 let stream = &self.masters[me].stream;
                 let place = Place { conf: stream[conf].conf.clone(), ..stream[data].clone() };
                 self.masters[me] = Master::start(&self.config, place);
@@ -281,7 +284,7 @@ impl Run {
                 _ = it.splits.migrate(&it.core, &it.data, order, &mut Transfer::default());
             }),
             14..16 => {
-                let value = (self.below(4) > 0).then_some(number);
+                let value = (self.random.below(4) > 0).then_some(number);
                 self.request(me, key, value);
             }
             16..19 => self.turn(me, |it| it.splits.tick(&it.core)),
