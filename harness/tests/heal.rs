@@ -152,9 +152,7 @@ impl Site {
 
     fn is_healed_by(&self, line: &str) -> io::Result<()> {
         says(&self.tool(line, 0)?, &["[OK] The cluster is in order."]);
-        self.cluster.wait("each replica is a member of its shard", |c| {
-            c.all(|it| Ok(!text(it, "CLUSTER INFO")?.contains("cluster_view_is_member:0")))
-        })?;
+        assert!(self.cluster.all(|it| Ok(!text(it, "CLUSTER INFO")?.contains("cluster_view_is_member:0")))?);
         says(&self.tool("audit ONE", 0)?, &["6 nodes answer, 0 do not", "the 3 masters"]);
         DATA.verify(&mut self.client()?)?;
         self.cluster.wait("each MEET is answered", |c| {
@@ -194,6 +192,20 @@ fn new_addresses(program: Program) -> io::Result<()> {
         "an election has begun"
     );
     Ok(())
+}
+
+/// The members that go on have each write, so `fix` has no doubt.
+#[test]
+#[cfg_attr(target_os = "linux", ignore = "slow")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+fn default_nodes_that_have_all_crashed_are_healed_at_new_addresses() -> io::Result<()> {
+    let mut site = Site::new(with_default_guarantee(), &SPREAD, &["--appendonly", "yes"])?;
+    site.cluster.wait("all are members", |c| c.all(|it| Ok(it.info("cluster_view_ready")? == "1")))?;
+    site.cluster.nodes.iter_mut().for_each(Node::kill);
+    (0..6).try_for_each(|n| site.relocate(n, SPREAD[n] + 10))?;
+    site.cluster
+        .wait("all nodes have loaded", |c| c.all(|it| Ok(text(it, "INFO")?.contains("\nloading:0"))))?;
+    site.is_healed_by("cluster fix ALL --yes")
 }
 
 fn new_addresses_and_newer_replica(program: Program) -> io::Result<()> {

@@ -10,6 +10,7 @@ use slotproof_model::recipe::sighting::{
     Sighting, Sightings, awaits_first_copy, had_none_ahead, hears_stranger, is_ahead_of_master,
     needs_comparison, should_take_over,
 };
+use slotproof_model::views::Stamp;
 use slotproof_model::{NodeId, SLOTS, Slot, SlotSet};
 
 /// Two masters, and a replica of the first one.
@@ -132,6 +133,36 @@ fn each_break_in_the_history_of_a_master_denies_success() {
         let outcome = judge(&Intent::default(), &after(first), &after(then));
         assert_eq!(Vec::from_iter(outcome.breaks.iter().map(|it| it.cause)), cause.as_slice(), "case {n}");
         assert_eq!(outcome.is_done(), cause.is_none(), "case {n}");
+    }
+}
+
+#[test]
+fn a_member_that_serves_has_each_write_unless_its_shard_has_accepted_a_loss() {
+    fn join(nodes: &mut Sightings, members: &[u128], shard: u64, number: u64) {
+        members.iter().for_each(|n| at(nodes, *n).member_of = Some(Stamp { shard, number }));
+    }
+    const FIRST: Event = |it| join(it, &[A, R], 7, 2);
+    const ELECTED: Event = |it| join(it, &[R], 7, 3);
+    const TAKEOVER: Event = |it| join(it, &[R], 7, 1 << 48 | 1);
+    let cases: [(&[Event], &[Event], _); 10] = [
+        (&[FIRST], &[PROMOTION, ELECTED, SILENT], None),
+        (&[FIRST], &[FIRST, RESTART, PROMOTION, ELECTED], None),
+        (
+            &[FIRST, RESTART],
+            &[RESTART, FIRST, |it| at(it, R).holding.position = Some(("new".into(), 0))],
+            None,
+        ),
+        (&[FIRST], &[FIRST, SILENT], Some(Cause::Silent)),
+        (&[FIRST], &[FIRST, RESTART, |it| at(it, A).has_stopped = true], Some(Cause::Restarted)),
+        (&[FIRST], &[FIRST, PROMOTION, TAKEOVER], Some(Cause::Replaced)),
+        (&[FIRST], &[FIRST, RESTART, TAKEOVER], Some(Cause::Restarted)),
+        (&[FIRST], &[PROMOTION, |it| join(it, &[R], 8, 3)], Some(Cause::Replaced)),
+        (&[FIRST], &[PROMOTION, |it| join(it, &[R], 7, 1)], Some(Cause::Replaced)),
+        (&[], &[PROMOTION, ELECTED], Some(Cause::Replaced)),
+    ];
+    for (n, (first, then, cause)) in cases.into_iter().enumerate() {
+        let outcome = judge(&Intent::default(), &after(first), &after(then));
+        assert_eq!(Vec::from_iter(outcome.breaks.iter().map(|it| it.cause)), cause.as_slice(), "case {n}");
     }
 }
 

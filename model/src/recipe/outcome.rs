@@ -2,7 +2,8 @@
 //!
 //! **Success means that each goal is reached, and that each master with data has an unbroken
 //! history.** Numbers of keys cannot show the latter while clients write. So [`judge`] compares the
-//! processes and the replication streams before and after the command.
+//! processes and the replication streams before and after the command. In a linearizable shard the views
+//! show it: whichever member serves at the end has each acknowledged write.
 
 use std::collections::BTreeSet;
 
@@ -103,6 +104,7 @@ pub fn judge(intent: &Intent, before: &Sightings, after: &Sightings) -> Outcome 
         leader(**id, after) == leader(**id, before) && (is_repair || is_overwritten)
     };
     let unsaved = before.keys().filter(|id| is_ahead_of_master(**id, before)).filter(is_unsaved);
+    let unsaved = unsaved.filter(|id| !change.keeps_writes_of(&before[id]));
     let orphans = after.keys().filter(|id| is_repair && last_copy(**id, after) == Some(LastCopy::NoMaster));
     for master in unsaved.chain(orphans).map(|id| leader(*id, after)) {
         if outcome.breaks.iter().all(|it| it.master != master) {
@@ -175,7 +177,20 @@ impl Change<'_> {
         !is_removed && (has_keys || !self.slots_of(id).is_empty())
     }
 
+    /// Whether a node was a member of a shard that serves now, and has accepted no loss since.
+    fn keeps_writes_of(&self, then: &Sighting) -> bool {
+        let Some(earlier) = then.member_of else { return false };
+        let members =
+            self.after.values().filter_map(|it| Some((it.member_of?, it.is_master() && !it.has_stopped)));
+        // A master that a TAKEOVER has replaced may not know that yet.
+        let latest = members.filter(|(view, _)| view.shard == earlier.shard).max();
+        latest.is_some_and(|(view, serves)| serves && view.keeps_writes_of(earlier))
+    }
+
     fn cause(&self, id: NodeId, then: &Sighting) -> Option<Cause> {
+        if self.keeps_writes_of(then) {
+            return None;
+        }
         let now = self.after.get(&id).filter(|now| now.run_id.is_some() || then.run_id.is_none());
         let Some(now) = now else { return Some(Cause::Silent) };
         if then.run_id.is_some() && now.run_id != then.run_id {

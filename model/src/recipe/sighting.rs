@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::{Holding, LastCopy};
 use crate::compact::Gather;
+use crate::vocabulary::view::Stamp;
 use crate::{NodeId, SLOTS, SlotSet};
 
 /// The default `repl-timeout`. A replica may take this long to notice that its master has crashed.
@@ -43,6 +44,10 @@ pub struct Sighting {
     pub volatile_keys: usize,
     /// How many keys it has deleted since its start, because they had expired.
     pub expired_keys: usize,
+    /// The latest view that it knows of its shard, if it is a member.
+    pub member_of: Option<Stamp>,
+    /// Whether a linearizable shard has stopped.
+    pub has_stopped: bool,
 }
 
 /// The nodes that answer.
@@ -65,6 +70,8 @@ impl Default for Sighting {
             is_durable: false,
             volatile_keys: 0,
             expired_keys: 0,
+            member_of: None,
+            has_stopped: false,
         }
     }
 }

@@ -27,6 +27,14 @@ pub(super) fn view_after_loss(view: &View, tag: u16, epoch: Epoch, heir: Member)
     Some(View::alone(Stamp { number, ..view.stamp }, epoch.max(view.epoch).next()?, heir))
 }
 
+impl Stamp {
+    /// Whether only ballots of members lead from an earlier view to this one, so that it has each acknowledged write.
+    pub(crate) fn keeps_writes_of(self, earlier: Self) -> bool {
+        let losses = |it: Self| (it.shard, it.number >> (TAKEOVERS - 16));
+        losses(self) == losses(earlier) && self >= earlier
+    }
+}
+
 impl NodeState {
     /// Whether a command takes me out of my shard.
     fn leaves_with(&self, command: &Command) -> bool {

@@ -95,6 +95,7 @@ impl NodeState {
         fields.push(("view_is_wanted", u8::from(self.wants_views()).to_string()));
         fields.extend(self.auto.is_some().then(|| ("view_is_auto", "1".to_owned())));
         if let Some(view) = view {
+            fields.push(("view_shard", view.stamp.shard.to_string()));
             fields.push(("view", view.stamp.number.to_string()));
             fields.push(("view_members", names(view.members().map(|member| member.node))));
             fields.push(("view_voters", names(view.voters.iter().copied())));

@@ -59,6 +59,7 @@ pub(crate) fn describe(member: &Member, reading: &Reading, master: Option<&Readi
     it.fork = reading.field("master_replid2").map(String::from).zip(reading.number("second_repl_offset"));
     it.volatile_keys = reading.volatile_keys();
     it.expired_keys = reading.number("expired_keys").and_then(|it| it.try_into().ok()).unwrap_or(0);
+    (it.member_of, it.has_stopped) = (reading.member_of(), reading.field("cluster_view_stop").is_some());
     it.vote_requests = reading.number(old_votes::REQUESTS).unwrap_or(0);
     it.was_never_linked = reading.unlinked_seconds() == Some(u64::MAX);
     let [received, copied] =

@@ -1,6 +1,7 @@
 //! What a node says about its linearizable shard.
 
 use slotproof_model::NodeId;
+use slotproof_model::views::Stamp;
 
 use super::Reading;
 
@@ -56,9 +57,16 @@ impl Reading {
             && self.field("cluster_view_members").is_some_and(|names| !names.contains(','))
     }
 
-    /// Whether a node is a member of its view.
-    pub(crate) fn has_member(&self, node: &NodeId) -> bool {
-        self.field("cluster_view_members").is_some_and(|names| names.contains(node.as_str()))
+    /// Returns its view, if it is a member. Release 0.1.3 does not name its shard.
+    pub(crate) fn member_of(&self) -> Option<Stamp> {
+        let view = Stamp { shard: self.number("cluster_view_shard")?, number: self.number("cluster_view")? };
+        self.says("cluster_view_is_member", "1").then_some(view)
+    }
+
+    /// Whether a node is known to be no member of its view.
+    pub(crate) fn lacks_member(&self, node: &NodeId) -> bool {
+        self.cluster.is_ok()
+            && self.field("cluster_view_members").is_none_or(|names| !names.contains(node.as_str()))
     }
 
     /// Whether a node votes on the next view of its shard.

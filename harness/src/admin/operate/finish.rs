@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use slotproof_model::NodeId;
 use slotproof_model::recipe::outcome::{Break, Cause, Goal, Outcome, judge};
-use slotproof_model::recipe::sighting::{Sightings, is_ahead_of_master};
+use slotproof_model::recipe::sighting::{Sighting, Sightings, is_ahead_of_master};
 
 use super::run::Run;
 use crate::admin::client::Peer;
@@ -97,6 +97,10 @@ impl Run {
             let is_final = match outcome.breaks.is_empty() {
                 _ if outcome.is_done() || !was_sent => true,
                 true => is_over(GOAL_LIMIT),
+                // A member that takes over shows that nothing is lost.
+                false if outcome.breaks.iter().all(|it| self.awaits_member(it, &after)) => {
+                    is_over(GOAL_LIMIT)
+                }
                 // A replica still has the keys of a restarted master, but only for seconds.
                 false
                     if outcome
@@ -114,6 +118,14 @@ impl Run {
             Ok(is_final)
         })?;
         Ok(last)
+    }
+
+    /// Whether the master was a member of a linearizable shard, and that may be choosing its next view.
+    fn awaits_member(&self, broken: &Break, after: &Sightings) -> bool {
+        let shard = |it: &Sighting| it.member_of.map(|view| view.shard);
+        let first = self.before.get(&broken.master).and_then(shard);
+        let members = Vec::from_iter(after.values().filter(|it| first.is_some() && shard(it) == first));
+        !members.is_empty() && members.iter().all(|it| it.holding.master.is_some() || it.has_stopped)
     }
 
     fn awaits_loading(&self, after: &Sightings) -> bool {

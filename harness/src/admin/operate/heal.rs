@@ -10,7 +10,9 @@ use slotproof_model::recipe::outcome::Goal;
 use slotproof_model::recipe::sighting::{had_none_ahead, should_take_over};
 
 use super::owners::node_timeout;
-use super::{FixOptions, Run, add_node, del_node, destroy, failover, newer_replicas, rebuild, synchronise};
+use super::{
+    FixOptions, Run, add_node, del_node, destroy, failover, newer_replicas, rebuild, synchronise, views,
+};
 use crate::admin::audit::cure::{self, Cure};
 use crate::admin::audit::verdict::{self, Demand};
 use crate::admin::client::{Access, Peer};
@@ -112,7 +114,10 @@ impl<'a> Healing<'a> {
                 "No replica is missing, so the empty node {address} stays out. slotproof cluster add-node adds it."
             ));
         }
-        Ok(())
+        // Until then, the failure of a master would stop its shard.
+        let mut survey = roster.survey;
+        let replicas = survey.members.iter().filter(|it| !it.is_master()).map(|it| it.id).collect();
+        if survey.has_views() { views::await_members(console, &mut survey, replicas) } else { Ok(()) }
     }
 
     /// Runs cures until none is left, and returns the nodes as they are then.

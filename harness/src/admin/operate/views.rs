@@ -51,7 +51,17 @@ pub(super) fn await_member(console: &mut dyn Console, survey: &mut Survey, repli
 pub(super) fn await_siblings(console: &mut dyn Console, survey: &mut Survey, leaver: NodeId) -> Result<()> {
     let Some(master) = survey.member(&leaver).and_then(|it| it.master) else { return Ok(()) };
     let siblings = survey.members.iter().filter(|it| it.master == Some(master) && it.id != leaver);
-    for id in Vec::from_iter(siblings.map(|it| it.id)) {
+    let siblings = siblings.map(|it| it.id).collect();
+    await_members(console, survey, siblings)
+}
+
+/// Waits until those of these replicas are members that can be.
+pub(super) fn await_members(
+    console: &mut dyn Console,
+    survey: &mut Survey,
+    replicas: Vec<NodeId>,
+) -> Result<()> {
+    for id in replicas {
         if Reading::take(survey.peer(&id)?)?.view_waits_for().is_none() {
             await_member(console, survey, id)?;
         }
@@ -67,10 +77,10 @@ pub(super) fn await_failover(survey: &mut Survey, master: NodeId) -> Result<()> 
 
 /// Waits until a master has a view without the replica that it has forgotten.
 pub(super) fn await_departure(survey: &mut Survey, master: NodeId, leaver: NodeId) -> Result<()> {
-    match within(BALLOTS, || Ok(!Reading::take(survey.peer(&master)?)?.has_member(&leaver)))? {
+    match within(BALLOTS, || Ok(Reading::take(survey.peer(&master)?)?.lacks_member(&leaver)))? {
         true => Ok(()),
         false => Err(failed(format!(
-            "{} is still a member of its shard, or has just replaced its master",
+            "{} may still be a member of its shard, or has just replaced its master",
             survey.called(&leaver)
         ))),
     }
