@@ -63,7 +63,7 @@ impl<'a> SlotRepairs<'a> {
         }
         if is_new {
             console.event(&repair.as_ref().into());
-            if !std::mem::replace(&mut self.has_verdict, true) {
+            if !repair.is_split() && !std::mem::replace(&mut self.has_verdict, true) {
                 not_explored(console, NOT_IN_WORLDS);
             }
         }

@@ -27,6 +27,7 @@ use crate::admin::manager::{self, Survey, counted, ranges_text, set_of};
 use crate::admin::readiness::Receiver;
 use crate::admin::reshard::Kept;
 use crate::admin::{Error, Result, failed};
+use repairer::BY_SPLIT;
 pub(crate) use repairer::{CheckedRepair, Repairer};
 use search::{Found, NEEDED};
 use shell::{ShellScript, redis_cli};
@@ -42,7 +43,8 @@ pub struct Treatment {
     pub commands: Vec<String>,
     /// The number of states that were explored.
     pub states: usize,
-    /// What the searches of these commands show. `None` if they have a `caveat`.
+    /// What the searches of these commands show. `None` if they have a `caveat`. Between linearizable shards it is
+    /// `sampled`: the split is proved, but how a node runs it is only sampled.
     pub evidence: Option<Evidence>,
     /// What that rests on.
     #[serde(flatten)]
@@ -257,12 +259,12 @@ fn treatments(survey: &mut Survey, limits: &Limits) -> Result<Vec<Treatment>> {
             trouble: trouble::sentence(&trouble, &snapshot),
             commands: script.lines(&set),
             states,
-            evidence: checked.proof().map(|_| NEEDED),
+            evidence: checked.proof().map(|_| NEEDED).or(checked.is_split().then_some(Evidence::Sampled)),
             conditions,
             may_stop,
             may_revive: trouble.has_misplaced_keys()
                 && checked.steps.iter().any(|step| step.keys().is_some()),
-            caveat: checked.proof().is_none().then(|| checked.to_string()),
+            caveat: (checked.proof().is_none() && !checked.is_split()).then(|| checked.to_string()),
             destroys_nothing: checked.destroys_nothing(),
             assigns: trouble.owners.is_empty(),
             set,
@@ -372,6 +374,10 @@ impl fmt::Display for Repair {
             write!(f, "\n\n{count}, {}: {}.", t.slots, t.trouble)?;
             match &t.caveat {
                 Some(caveat) => write!(f, "\n    [WARNING] {caveat}\n    cluster fix sends these commands:"),
+                None if t.evidence == Some(Evidence::Sampled) => write!(
+                    f,
+                    "\n    These commands repair it, and lose no key whatever clients do meanwhile, {BY_SPLIT}:"
+                ),
                 None => write!(
                     f,
                     "\n    These commands repair it, and lose no key whatever clients do meanwhile ({} states, {NEEDED}):",

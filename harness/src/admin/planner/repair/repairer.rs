@@ -5,7 +5,7 @@
 //! other steps with the same owner are searched. **`cluster fix` holds no repair back for lack of a proof**,
 //! because the cluster may be down meanwhile. The verdict says what is known about it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -17,7 +17,8 @@ use super::super::laboratory::Laboratory;
 use super::super::tried::Harm;
 use super::search::{Explored, Found, NEEDED, Patient};
 use crate::admin::manager::troubles::{Holders, masters, troubles};
-use crate::admin::manager::{Event, EventKind, Survey, set_of};
+use crate::admin::manager::{Event, EventKind, Member, Survey, set_of};
+use crate::admin::observe::Reading;
 use crate::admin::planner::snapshot::Snapshot;
 use crate::admin::{Result, failed};
 
@@ -25,6 +26,9 @@ use crate::admin::{Result, failed};
 /// another one.
 const USUAL_SHARE: u32 = 4;
 const SEARCH_SHARE: u32 = 10;
+
+/// Why the repair of a slot between linearizable shards needs no search.
+pub(super) const BY_SPLIT: &str = "by the theorem of the split";
 
 /// The steps for all slots with one trouble, and what is known about them.
 #[derive(Debug)]
@@ -40,6 +44,8 @@ pub(crate) struct CheckedRepair {
 #[derive(Debug)]
 enum Verdict {
     Safe(Found),
+    /// The slot is split between linearizable shards, where no command loses a key.
+    Split,
     /// Holds the worst harm that was found, and whether a whole search has shown that no key is destroyed.
     Harmful(Harm, bool),
     /// The steps only close the slot at a former source, which no world can say.
@@ -56,6 +62,8 @@ pub(crate) struct Repairer {
     /// The cluster, or the reason for which it is not known.
     pub(super) snapshot: Result<Snapshot>,
     pub(crate) masters: Masters,
+    /// The masters of linearizable shards.
+    linearizable: BTreeSet<NodeId>,
     /// The keys that were counted, and the slots with any trouble, at the last [`Self::look`].
     keys: Holders,
     pub(crate) troubles: BTreeMap<u16, Trouble>,
@@ -69,6 +77,7 @@ impl Repairer {
             spent: Duration::ZERO,
             snapshot: Ok(Snapshot::default()),
             masters: Masters::default(),
+            linearizable: BTreeSet::new(),
             keys: Holders::new(),
             troubles: BTreeMap::new(),
             known: BTreeMap::new(),
@@ -83,6 +92,8 @@ impl Repairer {
         self.troubles =
             troubles(survey, |slot| keys.get(&slot).into_iter().flatten().map(|(id, _)| *id).collect());
         (self.masters, self.keys) = (masters(survey), keys);
+        let has_view = |it: &mut Member| Reading::take(&mut it.peer).ok()?.member_of().and(Some(it.id));
+        self.linearizable = survey.masters_mut().filter_map(has_view).collect();
         let members = survey.members.len();
         self.snapshot = match Snapshot::read(survey) {
             Err(e) if survey.members.len() < members => return Err(e),
@@ -147,6 +158,16 @@ impl Repairer {
         (repair, true)
     }
 
+    /// Whether the rules of the split decide over each key of a slot. A key at a master without a mark or a claim is no
+    /// part of the slot, and two owners may each have founded it.
+    fn is_split(&self, trouble: &Trouble, owner: NodeId) -> bool {
+        let has_tie =
+            |id: &NodeId| trouble.owners.contains(id) || trouble.importing.iter().any(|(at, _)| at == id);
+        trouble.nodes().iter().chain([&owner]).all(|id| self.linearizable.contains(id))
+            && trouble.owners.len() <= 1
+            && trouble.holders.iter().all(has_tie)
+    }
+
     /// Returns better steps than the usual ones if there are any, and the verdict.
     fn explore(
         &self,
@@ -155,6 +176,9 @@ impl Repairer {
         owner: NodeId,
         usual: &[Step],
     ) -> (Option<Vec<Step>>, Verdict) {
+        if self.is_split(trouble, owner) {
+            return (None, Verdict::Split);
+        }
         let not_explored = |why: &str| (None, Verdict::NotExplored(why.into()));
         let left = self.time.saturating_sub(self.spent);
         let snapshot = match (&self.snapshot, trouble.diagnosis()) {
@@ -201,10 +225,15 @@ impl CheckedRepair {
         if let Verdict::Safe(found) = &self.verdict { Some(found) } else { None }
     }
 
+    /// Whether the theorem of the split covers it, so that no world was searched.
+    pub(crate) fn is_split(&self) -> bool {
+        matches!(self.verdict, Verdict::Split)
+    }
+
     /// Whether it is known to destroy no key. It may leave a misplaced one for a later step.
     pub(crate) fn destroys_nothing(&self) -> bool {
         match self.verdict {
-            Verdict::Safe(_) | Verdict::OnlyCloses => true,
+            Verdict::Safe(_) | Verdict::Split | Verdict::OnlyCloses => true,
             Verdict::Harmful(_, spares_keys) => spares_keys,
             Verdict::NotExplored(_) => false,
         }
@@ -213,7 +242,10 @@ impl CheckedRepair {
 
 impl From<&CheckedRepair> for Event {
     fn from(repair: &CheckedRepair) -> Self {
-        Self::new(if repair.proof().is_some() { EventKind::Ok } else { EventKind::Warning }, repair)
+        Self::new(
+            if repair.proof().is_some() || repair.is_split() { EventKind::Ok } else { EventKind::Warning },
+            repair,
+        )
     }
 }
 
@@ -232,6 +264,7 @@ impl fmt::Display for CheckedRepair {
                 }
                 conditions.lines().try_for_each(|line| write!(f, "\n    {line}"))
             }
+            Verdict::Split => write!(f, "{subject} loses no key whatever clients do meanwhile, {BY_SPLIT}."),
             Verdict::OnlyCloses => {
                 write!(f, "{subject} was not explored: in a world only an owner migrates a slot.")
             }
