@@ -6,6 +6,7 @@
 use super::state::MAX_SHARDS;
 use super::view::MAX_MEMBERS;
 use crate::effect::view::Effect;
+use crate::input::Timer;
 use crate::paxos::Answer;
 use crate::protocol::step::StepContext;
 use crate::state::NodeState;
@@ -218,6 +219,10 @@ impl NodeState {
         self.save_fsync();
         if let Some((_, former)) = old.filter(|(_, former)| *former != view.master.node) {
             self.note_successor(former, &view, cx);
+            // A FORGET has come just before its election. Gossip may bring it back, or nobody could follow it.
+            if self.blacklist.remove(&view.master.node) {
+                cx.out.push(crate::effect::Effect::Cancel(Timer::BlacklistExpires(view.master.node)));
+            }
         }
         if self.views_mut().shard != Some(shard) {
             return;
