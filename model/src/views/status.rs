@@ -16,7 +16,7 @@ impl NodeState {
             .is_some_and(|it| it.is_wanted || !it.consents.is_empty() || it.live().next().is_some())
     }
 
-    pub(super) fn status_of(&self, node: &NodeId) -> Option<&Status> {
+    pub(crate) fn status_of(&self, node: &NodeId) -> Option<&Status> {
         self.views.as_ref()?.statuses.get(node)
     }
 

@@ -93,6 +93,7 @@ pub(crate) enum Fact {
     Migrating,
     HasJob,
     PausesWrites,
+    HasMember,
     Has,
     Copy,
     Serves,
@@ -211,6 +212,14 @@ pub const NAMES: &[Name] = {
             Bool,
             Fact::PausesWrites,
             "The node has paused all writes for an atomic migration.",
+        ),
+        name(
+            Node,
+            "has_member",
+            Some(Node),
+            Bool,
+            Fact::HasMember,
+            "The latest view that this node knows of its linearizable shard names the other node.",
         ),
         name(Node, "has", Some(Key), Bool, Fact::Has, "The node has a copy of the key."),
         name(

@@ -12,7 +12,8 @@ const NUMBERS: [Fact; 6] =
 /// Facts that depend on which writes count as acknowledged.
 const WRITES: [Fact; 3] = [Fact::Written, Fact::Copy, Fact::Get];
 /// Facts that a dead node forgets if the option `keep_views_of_dead` is off.
-const VIEWS: [Fact; 10] = [
+const VIEWS: [Fact; 11] = [
+    Fact::HasMember,
     Fact::Shard,
     Fact::HasJob,
     Fact::PausesWrites,

@@ -45,6 +45,10 @@ pub(crate) trait States {
             Fact::Importing => self.named(state().importing().get(&slot())),
             Fact::Migrating => self.named(state().migrating().get(&slot())),
             Fact::HasJob => state().jobs().iter().any(|job| job.slots.contains(slot())).into(),
+            Fact::HasMember => {
+                let both = state().shard_view().zip(position(with));
+                both.is_some_and(|(view, other)| view.names(self.state(other).me())).into()
+            }
             _ => of_shell(node),
         }
     }

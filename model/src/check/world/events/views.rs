@@ -139,7 +139,7 @@ impl World {
             [from, call.node].contains(&given.node) && self.reaches(s, from.into(), call.node.into())
         };
         let helps = |call: Given| match self.view_call(call) {
-            Some(Call::AskReach) => {
+            Some(Call::AskReach) if self.core(s, call.node.into()).peer(&node_id(node)).is_some() => {
                 let to = usize::from(call.node);
                 let report = self.core(s, to).report(Some(self.view_facts(s, to, &[]).reach));
                 self.call_about_view(to, &node_id(node), &Call::Reach(report))
@@ -158,13 +158,25 @@ impl World {
                 continue;
             }
             let is_heeded = |it: &Given| {
-                self.is_news(s, *it) || self.sent_after(s, *it).any(|call| self.is_news(s, call))
+                self.is_news(s, *it) && !self.repeats_reset(s, *it)
+                    || self.sent_after(s, *it).any(|call| self.is_news(s, call))
             };
             let answers = self.outcome_of(s, status).statuses.iter().copied();
             if let Some(given) = std::iter::once(status).chain(answers).find(is_heeded) {
                 self.take_job_step(s.next(), JobStep::Gets(given), StepKind::Fair, steps);
             }
         }
+    }
+
+    /// Returns whether a status would only take back the news of a RESET, which the call behind it brings again.
+    fn repeats_reset(&self, s: &Rest, given: Given) -> bool {
+        let Some(JobInput::View(views::Input::Called(from, Call::Status { status, .. }))) =
+            self.contents.job_inputs.get(given.input()).input()
+        else {
+            return false;
+        };
+        let resets = position_of(from).is_some_and(|it| self.core(s, it.into()).resetting.contains(from));
+        resets && self.core(s, given.node.into()).status_of(from) == Some(status)
     }
 
     /// Returns whether a call is under way between two nodes, in either direction.

@@ -95,7 +95,9 @@ fn is_routine(effect: &JobEffect) -> bool {
     matches!(
         effect,
         JobEffect::View(
-            views::Effect::Log(_) | views::Effect::Warn(_) | views::Effect::Call(_, Call::Status { .. })
+            views::Effect::Log(_)
+                | views::Effect::Warn(_)
+                | views::Effect::Call(_, Call::Status { .. } | Call::Resets)
         )
     )
 }

@@ -251,7 +251,7 @@ impl Contents {
         effects: impl Iterator<Item = &'a JobEffect>,
     ) -> impl Iterator<Item = Given> {
         effects.filter_map(move |effect| match effect {
-            JobEffect::View(views::Effect::Call(to, call @ Call::Status { .. })) => {
+            JobEffect::View(views::Effect::Call(to, call @ (Call::Status { .. } | Call::Resets))) => {
                 self.call_about_view(from, to, call)
             }
             _ => None,

@@ -156,7 +156,7 @@ impl World {
             (Move::Data { .. }, _) => Instant::Links,
             (Move::Gate { step: GateStep::Hears(_), .. }, _) => Instant::Acks,
             (Move::Heartbeat { .. } | Move::Parked { .. } | Move::Message { .. }, _)
-            | (_, Some(Input::Called(_, Call::Status { .. }))) => Instant::Heartbeats,
+            | (_, Some(Input::Called(_, Call::Status { .. } | Call::Resets))) => Instant::Heartbeats,
             (Move::Job(JobStep::Gets(_)), _) => Instant::Calls,
             _ => return None,
         })
