@@ -3,6 +3,7 @@
 
 mod application;
 mod restarts;
+mod servers;
 
 use std::io;
 use std::net::Ipv4Addr;
@@ -61,8 +62,12 @@ impl Site {
         self.cluster.nodes[at].address()
     }
 
+    fn entry(&self) -> String {
+        self.cluster.live().next().expect("a node runs").address()
+    }
+
     fn client(&self) -> io::Result<Client> {
-        Client::new(&[self.address(0)])
+        Client::new(&[self.entry()])
     }
 
     /// Waits until the audit finds no problem, as an operator does before the next node restarts.
@@ -77,7 +82,7 @@ impl Site {
         };
         self.cluster.wait("each replica has its link", |all| all.all(is_linked))?;
         // Of four masters on three hosts, two always share one.
-        let audit = format!("audit {} --ignore majority-on-one-host{options}", self.address(0));
+        let audit = format!("audit {} --ignore majority-on-one-host{options}", self.entry());
         self.cluster.wait("the audit passes", |_| succeeds(&audit).map(|_| true))
     }
 
