@@ -60,9 +60,41 @@ fn a_plan_knows_the_guarantee_and_its_limits() -> io::Result<()> {
         Ok(said(&format!("audit {master}")).contains("replica-not-member"))
     })?;
     assert!(said(&format!("plan failover {replica} --force")).contains("no member of its shard"));
-    assert!(
-        said(&format!("plan {reshard}")).contains("does not fail permanently before a replica is a member")
-    );
+    assert!(said(&format!("plan {reshard}")).contains("before a replica is a member"));
+    Ok(())
+}
+
+#[test]
+#[ignore = "slow"]
+fn plans_for_members_follow_the_rules_of_their_shards() -> io::Result<()> {
+    let rig = start_patient()?;
+    rig.cluster.wait_settled()?;
+    let master = rig.node(0).address();
+    let other =
+        Cluster::start(1, &slotproof(), &["--cluster-linearizable", "auto", "--appendonly", "yes"], false)?;
+    let new = other.nodes[0].address();
+    // Only the last replica of a master is missed.
+    for (line, is_safe) in [
+        (format!("add-node {new} {master} --replica"), true),
+        (format!("replace {master} {new}"), true),
+        (format!("del-node {master} {}", rig.network.name(3)), false),
+    ] {
+        let text = said(&format!("plan {line} --verbose --max-time 1h"));
+        assert!(text.contains("Worlds: 0 explored to the end") && text.contains(" 0 cut off"), "{text}");
+        assert!(text.contains("SAFE against") && text.contains("NOT SAFE") != is_safe, "{text}");
+        assert!(
+            !text.contains("follow the ordinary rules") && !text.contains("clients do not find"),
+            "{text}"
+        );
+    }
+
+    rig.node(0).ask(&format!("SET {} 1", key()))?;
+    split::open(&rig, 0, 1)?;
+    for line in ["plan fix @", "cluster fix @ --yes"] {
+        let text = said(&line.replace('@', &master));
+        assert!(text.contains("by the theorem of the split") && !text.contains("explored"), "{text}");
+    }
+    assert_eq!(rig.node(1).ask(&format!("GET {}", key()))?, bulk("1"));
     Ok(())
 }
 

@@ -20,6 +20,8 @@ pub enum Step {
     Replicate(NodeId, NodeId),
     /// The first node forgets the second, if it knows it.
     Forget(NodeId, NodeId),
+    /// Waits until the first node has a view of its linearizable shard without the second.
+    AwaitDeparture(NodeId, NodeId),
     /// The node forgets all others. A replica also deletes its keys.
     Reset(NodeId),
     /// The replica replaces its master, and the rest of the shard copies its data.
@@ -100,12 +102,20 @@ pub fn leave(node: NodeId, roles: &[Role]) -> Option<Vec<Step>> {
     Some(steps)
 }
 
+/// Changes the steps of [`leave`] for a replica of a linearizable shard. A member is elected at once if its master
+/// restarts, so the other nodes must know it until the shard has a view without it.
+pub fn leave_view_first(steps: &mut Vec<Step>, master: NodeId, node: NodeId) {
+    steps.retain(|step| *step != Step::Forget(master, node));
+    steps.splice(..0, [Step::Forget(master, node), Step::AwaitDeparture(master, node)]);
+}
+
 impl Step {
     /// Returns the node that receives the step, and the node that the step names or else the same.
     pub fn nodes(self) -> [NodeId; 2] {
         match self {
             Self::Meet(at, other)
             | Self::AwaitEpoch(at, other)
+            | Self::AwaitDeparture(at, other)
             | Self::Replicate(at, other)
             | Self::Forget(at, other) => [at, other],
             Self::Reset(at) | Self::Failover(at, _) => [at, at],
@@ -115,7 +125,7 @@ impl Step {
     /// Returns the words after CLUSTER, or `None` for a wait. `other` stands for the named node.
     pub fn command(self, other: &str) -> Option<String> {
         Some(match self {
-            Self::AwaitEpoch(..) => return None,
+            Self::AwaitEpoch(..) | Self::AwaitDeparture(..) => return None,
             Self::Meet(..) => format!("MEET {other}"),
             Self::Replicate(..) => format!("REPLICATE {other}"),
             Self::Forget(..) => format!("FORGET {other}"),
@@ -132,6 +142,9 @@ impl Step {
         let known =
             format!("wait {at}.up && {other}.up && {at}.sees({other}).known && {other}.sees({at}).known");
         match self.command(&other) {
+            None if matches!(self, Self::AwaitDeparture(..)) => {
+                format!("wait {at}.up && !{at}.has_member({other})")
+            }
             None if waits_for_epoch => format!("{known} && {at}.sees({other}).epoch == {other}.epoch"),
             None => known,
             Some(command) if matches!(self, Self::Forget(..)) => format!("{at}?: {command}"),

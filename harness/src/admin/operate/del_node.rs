@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use slotproof_model::NodeId;
-use slotproof_model::recipe::membership::{Consent, Step};
+use slotproof_model::recipe::membership::{Consent, Step, leave_view_first};
 use slotproof_model::recipe::outcome::Goal;
 
 use super::replace::follow::await_file;
@@ -103,12 +103,12 @@ pub(super) fn remove(
         views::await_siblings(console, survey, id)?;
     }
     run.require(Goal::Left(id));
+    if let Some(master) = master.filter(|_| is_linearizable) {
+        views::await_failover(survey, master)?;
+        leave_view_first(&mut steps, master, id);
+    }
     let mut is_forgotten = false;
-    let left = master.filter(|_| is_linearizable).map_or(Ok(()), |master| {
-        steps.retain(|step| *step != Step::Forget(master, id));
-        leave_view(survey, [master, id], consent, &mut is_forgotten)
-    });
-    left.and_then(|()| send(console, survey, &steps, consent, &mut is_forgotten)).map_err(|e| match is_forgotten && survey.member(&id).is_some() {
+    send(console, survey, &steps, consent, &mut is_forgotten).map_err(|e| match is_forgotten && survey.member(&id).is_some() {
         false => e,
         true => failed(format!(
             "{e}\nSome nodes have forgotten {address}. To finish, repeat del-node with that address. To bring it \
@@ -120,23 +120,6 @@ pub(super) fn remove(
         views::await_voters(console, survey, id);
     }
     Ok(())
-}
-
-/// Lets the master of a linearizable shard be the first to forget its replica. A member is elected at once if its master
-/// restarts, so the other nodes must know it until the shard has a view without it.
-fn leave_view(
-    survey: &mut Survey,
-    [master, leaver]: [NodeId; 2],
-    consent: Consent,
-    is_forgotten: &mut bool,
-) -> Result<()> {
-    views::await_failover(survey, master)?;
-    if survey.member(&master).is_some_and(|it| it.seen(&leaver).is_some()) {
-        spare_last_copy(survey, Step::Reset(leaver), consent)?;
-        destroy::send(survey, Step::Forget(master, leaver), consent)?;
-    }
-    *is_forgotten = true;
-    views::await_departure(survey, master, leaver)
 }
 
 fn send(
@@ -156,6 +139,11 @@ fn send(
             }
             Step::Reset(_) => {
                 console.step_detail(format_args!("Sending CLUSTER RESET SOFT to the deleted node."))
+            }
+            Step::AwaitDeparture(master, id) => {
+                *is_forgotten = true;
+                views::await_departure(survey, master, id)?;
+                continue;
             }
             Step::Forget(at, id) if survey.member(&at).is_some_and(|it| it.seen(&id).is_none()) => continue,
             // A replica that is forgotten cannot be elected, and one that has just been elected would

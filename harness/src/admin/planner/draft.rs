@@ -7,6 +7,7 @@ use slotproof_model::check::scenario::{
 };
 
 use super::cast::{Cast, Opened};
+use super::linearizable;
 use super::rules_used::RulesUsed;
 use super::settings::{self, Events, Guess};
 
@@ -61,6 +62,8 @@ pub(super) struct Draft<'a> {
     pub(super) unbinds_slots: bool,
     /// The rules for all nodes. `None` leaves each node its own rules.
     pub(super) rules: Option<&'static str>,
+    /// Whether the nodes follow the rules of linearizable shards.
+    pub(super) has_views: bool,
 }
 
 /// The name of the question whether a key is lost. A property only says that clients do not find
@@ -117,6 +120,7 @@ impl<'a> Draft<'a> {
             goal: None,
             unbinds_slots: false,
             rules: None,
+            has_views: false,
         }
     }
 
@@ -182,7 +186,7 @@ impl<'a> Draft<'a> {
             at_rest: false,
             expect: Some(YesNo::Yes),
         };
-        Scenario {
+        let scenario = Scenario {
             name: "plan".into(),
             family: Family::SlotMigration,
             about: self.about.clone(),
@@ -210,7 +214,8 @@ impl<'a> Draft<'a> {
             mutation: None,
             linearizable: false,
             mistake: None,
-        }
+        };
+        if self.has_views { linearizable::with_views(scenario, self.cast) } else { scenario }
     }
 
     fn key(&self, key: &Key) -> KeySpec {

@@ -54,6 +54,13 @@ impl Successor {
         }
     }
 
+    /// Whether a ballot decides it, also if the replica has yet to join the shard.
+    fn is_ballot(&self, snapshot: &Snapshot) -> bool {
+        let has_views = |id| snapshot.node(id).is_some_and(|it| it.views.is_some());
+        self.is_ballot
+            || self.how == manager::Way::Agreed && has_views(&self.replica) && has_views(&self.master)
+    }
+
     /// Returns the replica that was given as the entry to the cluster.
     ///
     /// # Errors
@@ -242,7 +249,7 @@ impl Part for Successor {
     }
 
     fn trials(&self, snapshot: &Snapshot, faults: Faults, way: &Way) -> Vec<Trial> {
-        if self.is_ballot {
+        if self.is_ballot(snapshot) {
             return Vec::new();
         }
         let cast = self.cast(snapshot, 3, way);
@@ -280,12 +287,12 @@ impl Part for Successor {
         ways
     }
 
-    fn delays_left_out(&self, _: &Snapshot, _: &Way) -> Vec<&'static str> {
+    fn delays_left_out(&self, snapshot: &Snapshot, _: &Way) -> Vec<&'static str> {
         let all = [
             "requests of clients together with a stale heartbeat",
             "a slow replica, or another slow node that makes the failover time out",
         ];
-        all[usize::from(self.is_ballot)..].into()
+        all[usize::from(self.is_ballot(snapshot))..].into()
     }
 
     fn left_out(&self, snapshot: &Snapshot, crashes: u8, _: &Way) -> Vec<&'static str> {
@@ -294,7 +301,7 @@ impl Part for Successor {
             "an election in another shard at the same time",
             harmful::NEW_MASTER_ENDS,
         ];
-        all.retain(|_| !self.is_ballot);
+        all.retain(|_| !self.is_ballot(snapshot));
         if self.master_is_down {
             all.push(harmful::ONLY_COPY);
         } else if snapshot.node(&self.replica).is_some_and(|n| n.no_failover) {

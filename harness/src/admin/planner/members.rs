@@ -2,7 +2,7 @@
 
 use slotproof_model::NodeId;
 use slotproof_model::check::scenario::Options;
-use slotproof_model::recipe::membership::{Role, Step, join, leave};
+use slotproof_model::recipe::membership::{Role, Step, join, leave, leave_view_first};
 
 use super::cast::Cast;
 use super::crashes::{Crash, End, combinations};
@@ -160,7 +160,7 @@ impl Part for Joiner {
             rules: way.rules,
             ..Draft::new(&cast, "A node joins.")
         };
-        trials(&draft, faults, &[])
+        trials(&draft.with_views().unwrap_or(draft), faults, &[])
     }
 
     fn other_ways(&self, snapshot: &Snapshot, way: &Way) -> Vec<(String, Way)> {
@@ -228,6 +228,9 @@ impl Part for Leaver {
         }
         let cast = cast(snapshot, &ids, way);
         let leaver = cast.name(&self.id);
+        if let Some(master) = master.filter(|id| snapshot.node(id).is_some_and(|it| it.views.is_some())) {
+            leave_view_first(&mut steps, master, self.id);
+        }
         let script = script(&cast, &steps, way);
         let keys = a_key(&cast, |id| master.map_or(*id != self.id, |master| master == *id));
         let draft = Draft {
@@ -241,6 +244,7 @@ impl Part for Leaver {
             rules: way.rules,
             ..Draft::new(&cast, "A node leaves.")
         };
+        let draft = draft.with_views().unwrap_or(draft);
         let own = master.and((!self.is_replaced).then_some(self.id));
         trials(&draft, faults, &Vec::from_iter([master, sibling.map(|n| n.id), own].into_iter().flatten()))
     }

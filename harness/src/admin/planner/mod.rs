@@ -27,6 +27,7 @@ mod guard;
 mod handover;
 mod harmful;
 mod laboratory;
+mod linearizable;
 mod members;
 mod moves;
 mod notes;

@@ -94,13 +94,15 @@ impl Report {
         }
         notes.warnings.extend(notes.exposure.warnings(answer.faults));
         let linearizable = notes.has_guarantee();
-        if notes.exposure.has_views() && answer.has_worlds() {
+        if notes.exposure.has_views()
+            && answer.trials.iter().flat_map(|it| &it.world).any(|it| !it.linearizable)
+        {
             answer
                 .not_tried
                 .push("the ballots of linearizable shards: these worlds follow the ordinary rules".into());
         }
         if let Some(nodes) = notes.exposure.sole_member().filter(|_| answer.faults.crashes > 0) {
-            notes.conditions.push(format!("{nodes} does not fail permanently before a replica is a member"));
+            notes.conditions.push(format!("no permanent failure hits {nodes} before a replica is a member"));
         }
         let (verdict, worlds) = (answer.headline(&notes), Totals::of(&answer.searches()));
         let evidence = match &notes.theorem {

@@ -54,6 +54,15 @@ pub struct Node {
     pub(super) reading: Option<Arc<Reading>>,
     /// When its append-only file gets a write, if it has one.
     pub(super) policy: Policy,
+    /// Present if its shard is linearizable, or if it is alone and has that setting.
+    pub(super) views: Option<Views>,
+}
+
+/// What a node of a linearizable shard has reported.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Views {
+    pub(super) is_auto: bool,
+    pub(super) is_outside: bool,
 }
 
 /// A cluster at one moment: all that the worlds of a plan are built from.
@@ -93,6 +102,10 @@ impl Node {
         node.no_failover |= reading.unapplied_write().is_some() && member.flags.any(Flags::REPLICA);
         node.is_volatile = reading.has_aof() != Some(true);
         (node.settings, node.policy) = (member.facts.settings, member.facts.policy.unwrap_or_default());
+        let has_views = reading.says("cluster_view_is_wanted", "1")
+            && (reading.is_linearizable() || node.view.len() == 1);
+        let is_auto = reading.says("cluster_view_is_auto", "1");
+        node.views = has_views.then(|| Views { is_auto, is_outside: reading.is_outside_view() });
         Ok(Self { reading: Some(reading), ..node })
     }
 
@@ -116,6 +129,7 @@ impl Node {
             settings: Settings::default(),
             reading: None,
             policy: Policy::default(),
+            views: None,
         }
     }
 
@@ -139,6 +153,7 @@ impl Node {
             settings: Settings::default(),
             reading: None,
             policy: Policy::default(),
+            views: None,
         }
     }
 }

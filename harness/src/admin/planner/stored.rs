@@ -15,9 +15,9 @@ use slotproof_model::check::scenario::{Evidence, Scenario};
 use super::trial::Trial;
 use super::tried::{Harm, Tried, Violation};
 
-/// Each row is a world that was explored to the end. It has the digest, the number of states,
+/// Each row is a world whose search has come to its end. It has the digest, the number of states,
 /// whether unreplicated writes were lost, and each violated property with its harm.
-const TABLES: [&str; 15] = [
+const TABLES: [&str; 16] = [
     include_str!("stored/guarded-valkey.txt"),
     include_str!("stored/guarded-redis.txt"),
     include_str!("stored/atomic-valkey.txt"),
@@ -25,6 +25,7 @@ const TABLES: [&str; 15] = [
     include_str!("stored/replace-valkey.txt"),
     include_str!("stored/replace-redis.txt"),
     include_str!("stored/replace-slotproof.txt"),
+    include_str!("stored/replace-slotproof-linearizable.txt"),
     include_str!("stored/guarded-valkey-epoch-0.txt"),
     include_str!("stored/guarded-redis-epoch-0.txt"),
     include_str!("stored/atomic-valkey-epoch-0.txt"),
@@ -50,12 +51,17 @@ pub(super) fn verdict(trial: &Trial, scenario: &Scenario) -> Option<Tried> {
         round: trial.round,
         kinds: trial.crashes.clone(),
         states,
-        evidence: Some(Evidence::Explored),
+        evidence: Some(evidence(scenario)),
         unreplicated_writes_lost,
         world: Some(scenario.clone()),
         is_stored: true,
         ..Tried::without_world(trial.fault.clone())
     })
+}
+
+/// Returns what a stored verdict of this world rests on.
+fn evidence(scenario: &Scenario) -> Evidence {
+    if scenario.linearizable { Evidence::Sampled } else { Evidence::Explored }
 }
 
 /// Reads a word such as `S6=KeyLost`.

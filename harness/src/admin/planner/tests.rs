@@ -56,6 +56,7 @@ pub(super) fn cluster(masters: &[(std::ops::Range<u16>, u64)], replicas: &[usize
         settings: Settings::defaults(),
         reading: None,
         policy: Default::default(),
+        views: None,
     };
     Snapshot::of(nodes.iter().enumerate().map(node).collect())
 }

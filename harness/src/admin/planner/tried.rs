@@ -247,7 +247,7 @@ impl Tried {
         findings.sort_by_key(|(f, _)| (std::cmp::Reverse(f.harm), f.steps.len()));
         let names_stage = trial.hazard.is_some() && matches!(trial.crashes[..], [(_, End::Death)]);
         let story = findings.first().and_then(|(_, it)| it.story.as_ref()).filter(|_| !names_stage);
-        let moment = story.and_then(|story| trial.words.before_fault(story));
+        let moment = story.and_then(|story| trial.words.before_fault(story, run.scenario.linearizable));
         let findings = Vec::from_iter(findings.into_iter().map(|(finding, _)| finding));
         let is_loss = findings.first().is_some_and(|worst| worst.harm >= Harm::Unreachable);
         // The rest of such a sentence is advice for the author of a file.

@@ -58,10 +58,13 @@ impl Words {
         Some(shown(&all))
     }
 
-    /// Returns the translated step before the first fault of a counterexample.
-    pub(super) fn before_fault(&self, story: &Story) -> Option<String> {
+    /// Returns the translated step before the first fault of a counterexample. A world that `has_views` takes many steps
+    /// that tell an operator nothing, so there it is the last command.
+    pub(super) fn before_fault(&self, story: &Story, has_views: bool) -> Option<String> {
         let fault = story.events.iter().position(|event| event.is_fault)?;
-        story.events[..fault].last().map(|event| self.tell(&event.text))
+        let last =
+            story.events[..fault].iter().rfind(|event| !has_views || event.text.starts_with("operator at"));
+        last.map(|event| self.tell(&event.text))
     }
 
     /// Returns the translated steps of a counterexample.

@@ -33,7 +33,7 @@ impl Needs {
         for step in steps {
             let name = match step {
                 Step::Meet(..) => "cluster|meet",
-                Step::AwaitEpoch(..) => continue,
+                Step::AwaitEpoch(..) | Step::AwaitDeparture(..) => continue,
                 Step::Replicate(..) => "cluster|replicate",
                 Step::Forget(..) => "cluster|forget",
                 Step::Reset(_) => "cluster|reset",

@@ -12,7 +12,7 @@ use crate::admin::manager::settings::Settings;
 use crate::admin::manager::{Move, set_of};
 use crate::admin::planner::crashes::End;
 use crate::admin::planner::laboratory::Laboratory;
-use crate::admin::planner::snapshot::Snapshot;
+use crate::admin::planner::snapshot::{Snapshot, Views};
 use crate::admin::planner::tests::{ONE_CRASH, UNLIMITED, cluster};
 use crate::admin::planner::trial::Round;
 use crate::admin::planner::{Faults, Part, Server, Way, replace, slots};
@@ -37,6 +37,8 @@ enum Setup {
     EpochZero,
     /// All nodes have `cluster-require-full-coverage no`.
     PartialCoverage,
+    /// All nodes have `cluster-linearizable auto`, and are members.
+    Linearizable,
 }
 
 /// A cluster whose nodes agree.
@@ -52,6 +54,7 @@ struct Shape {
     has_reversed_names: bool,
     /// The value of `cluster-require-full-coverage`. All other settings are the defaults.
     requires_coverage: bool,
+    is_linearizable: bool,
 }
 
 impl Shape {
@@ -63,6 +66,7 @@ impl Shape {
             replicas: vec![0, 1],
             has_reversed_names: false,
             requires_coverage: true,
+            is_linearizable: false,
         };
         orders.iter().flat_map(|epochs| [shape(epochs, false), shape(epochs, true)]).collect()
     }
@@ -79,6 +83,7 @@ impl Shape {
         let server: Server = server.parse().expect("a server");
         for node in &mut cluster.nodes {
             (node.id, node.master, node.server) = (name(node.id), node.master.map(name), server.clone());
+            node.views = self.is_linearizable.then_some(Views { is_auto: true, is_outside: false });
             node.current_epoch += u64::from(self.is_ahead);
             node.view.iter_mut().for_each(|it| (it.id, it.master) = (name(it.id), it.master.map(name)));
         }
@@ -142,7 +147,8 @@ fn worlds(change: Change, server: &str, setup: Setup) -> Vec<Trial> {
     let mut all = Vec::new();
     for shape in shapes {
         for has_reversed_names in [false, true] {
-            let shape = Shape { has_reversed_names, requires_coverage, ..shape.clone() };
+            let is_linearizable = setup == Setup::Linearizable;
+            let shape = Shape { has_reversed_names, requires_coverage, is_linearizable, ..shape.clone() };
             all.extend(match change {
                 Change::Replace => [0, 3].map(|old| shape.replacement(server, old, true)).concat(),
                 _ => [1, 2].map(|count| shape.moves(change, server, count)).concat(),
@@ -162,7 +168,7 @@ fn row(tried: &Tried) -> Option<String> {
     let refuses = tried.is_without_fault() && tried.harm() >= Harm::Unreachable;
     let findings =
         String::from_iter(tried.findings.iter().map(|it| format!(" {}={:?}", it.property, it.harm)));
-    (tried.complete && tried.evidence == Some(Evidence::Explored) && !refuses)
+    (tried.complete && tried.evidence == tried.world.as_ref().map(evidence) && !refuses)
         .then(|| format!("{} {}{findings}", tried.states, tried.unreplicated_writes_lost))
 }
 
@@ -185,6 +191,7 @@ fn compare_table(change: Change, server: &str, setup: Setup) {
         Setup::Usual => "",
         Setup::EpochZero => "-epoch-0",
         Setup::PartialCoverage => "-partial-coverage",
+        Setup::Linearizable => "-linearizable",
     };
     let name =
         format!("{change:?}-{}{ending}.txt", server.split('-').next().unwrap_or(server)).to_lowercase();
@@ -235,6 +242,12 @@ fn table_of_replacements_on_redis_is_current() {
 #[ignore = "long: 70 s"]
 fn table_of_replacements_on_slotproof_is_current() {
     compare_table(Change::Replace, SLOTPROOF, Setup::Usual);
+}
+
+#[test]
+#[ignore = "long: 95 s"]
+fn table_of_replacements_in_linearizable_shards_is_current() {
+    compare_table(Change::Replace, SLOTPROOF, Setup::Linearizable);
 }
 
 #[test]
@@ -298,6 +311,7 @@ fn worlds_of_larger_clusters() -> Vec<Trial> {
     ] {
         let shape = Shape {
             is_ahead: replicas < 2,
+            is_linearizable: false,
             has_empty_target: replicas == 0,
             replicas: Vec::from_iter(0..epochs.len()).repeat(replicas),
             has_reversed_names: replicas == 1,
@@ -319,7 +333,8 @@ fn worlds_of_larger_clusters() -> Vec<Trial> {
         let old = if replicas == 1 { 2 } else { 6 };
         all.extend([VALKEY, REDIS].map(|server| shape.replacement(server, old, true)).concat());
         if !shape.epochs.contains(&0) {
-            all.extend(shape.replacement(SLOTPROOF, old, true));
+            let both = [false, true].map(|is_linearizable| Shape { is_linearizable, ..shape.clone() });
+            all.extend(both.map(|it| it.replacement(SLOTPROOF, old, true)).concat());
         }
     }
     all
@@ -332,8 +347,9 @@ fn larger_clusters_are_covered_and_small_worlds_have_the_verdict_of_the_search()
     for trial in worlds_of_larger_clusters() {
         let stored = verdict(&trial, &trial.scenario);
         let stored = stored.unwrap_or_else(|| panic!("a table {STALE}\n{:?}", trial.scenario.to_toml()));
-        let Scenario { rules, about, reach, .. } = &trial.scenario;
-        let kind = format!("{rules} {about} {} {:?} {:?}", reach.len(), trial.round, trial.crashes);
+        let Scenario { rules, linearizable, about, reach, .. } = &trial.scenario;
+        let kind =
+            format!("{rules} {linearizable} {about} {} {:?} {:?}", reach.len(), trial.round, trial.crashes);
         if stored.states < 10_000 {
             smallest.entry(kind).or_insert((trial, stored));
         }

@@ -1,0 +1,46 @@
+//! Gives the small worlds of linearizable shards their views and gates.
+
+use slotproof_model::check::scenario::{FirstViews, Instant, Scenario, StreamSpec};
+use slotproof_model::check::world::World;
+
+use super::cast::Cast;
+use super::draft::Draft;
+
+/// Even three nodes have too many orders for a whole search. So the nodes follow a schedule, and these steps take no
+/// time. Commands and faults come at any moment.
+const INSTANT: [Instant; 9] = [
+    Instant::Marks,
+    Instant::Names,
+    Instant::Files,
+    Instant::Links,
+    Instant::Streams,
+    Instant::Acks,
+    Instant::Calls,
+    Instant::Heartbeats,
+    Instant::Outsiders,
+];
+
+impl Draft<'_> {
+    /// Returns this scenario under the rules of linearizable shards, if each of its nodes has them. The nodes of a
+    /// world found their views before it begins, which they cannot while one is down or they disagree.
+    pub(super) fn with_views(&self) -> Option<Self> {
+        let draft = Self { has_views: true, ..self.clone() };
+        (self.cast.nodes.iter().all(|it| it.views.is_some()) && World::new(draft.scenario()).is_ok())
+            .then_some(draft)
+    }
+}
+
+pub(super) fn with_views(mut scenario: Scenario, cast: &Cast<'_>) -> Scenario {
+    let views = || cast.nodes.iter().filter_map(|it| it.views);
+    let options = &mut scenario.options;
+    (options.auto, options.schedules, options.instant) = (views().all(|it| it.is_auto), 1, INSTANT.into());
+    (options.keep_views_of_dead, options.keep_unread_disks) = (true, true);
+    options.first_views = if views().any(|it| it.is_outside) { FirstViews::Alone } else { FirstViews::Ready };
+    // A world has no clock, so a master would else try to add a silent replica without end.
+    let restarts = scenario.faults.crashes.0.iter().fold(0, |sum: u8, it| sum.saturating_add(it.times));
+    scenario.faults.ballots = restarts.max(1).saturating_mul(2).saturating_add(2).into();
+    // As in each world of a plan, a write is durable at once.
+    let mut streams = StreamSpec::default();
+    (streams.writes, streams.all_sync) = (0, true);
+    Scenario { linearizable: true, streams: Some(streams), ..scenario }
+}
