@@ -267,7 +267,7 @@ fn serves(node: &Node, key: u8) -> bool {
 }
 
 fn run(seed: u64, seeded: Option<Seeded>, reached: &mut Reached) -> Result<(), String> {
-    println!("seed {seed}");
+    eprintln!("seed {seed}");
     let nodes = (0..NODES).map(|me| Node::new(me, 1 + seed as usize % 2, seeded)).collect();
     let (random, judge) = (Random(seed), Judge::default());
     let mut run = Run { random, now: 0, nodes, network: Vec::new(), cut: None, judge, reached };
@@ -282,7 +282,7 @@ fn hold(seeds: Range<u64>) {
     seeds.clone().for_each(|seed| assert_eq!(run(seed, None, &mut reached), Ok(())));
     let Reached { moved_keys, failovers_in_split, founded_slots, replies } = reached;
     let least = [moved_keys, failovers_in_split, 4 * founded_slots, replies / 20].into_iter().min();
-    println!("{reached:?}");
+    eprintln!("{reached:?}");
     assert!(least >= Some(seeds.count()), "the runs have tried too little");
 }
 
