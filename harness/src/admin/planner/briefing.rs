@@ -69,7 +69,7 @@ impl Report {
             None if !answer.complete => format!("not known, as {}", without_codes(&answer.why_unknown())),
             None if answer.faults.crashes == 0 => "you accept that a crash may lose keys".into(),
             None if self.linearizable => {
-                "a crash loses no acknowledged write, and can stop a shard for a time".into()
+                "a crash can stop a shard for a time, but loses no acknowledged write".into()
             }
             None if answer.with_faults == Harm::KeyReturns => format!("{usual}, or bring deleted keys back"),
             None => usual.into(),

@@ -56,7 +56,7 @@ impl Successor {
 
     /// Whether a ballot decides it, also if the replica has yet to join the shard.
     fn is_ballot(&self, snapshot: &Snapshot) -> bool {
-        let has_views = |id| snapshot.node(id).is_some_and(|it| it.views.is_some());
+        let has_views = |id| snapshot.node(id).is_some_and(|it| it.has_views());
         self.is_ballot
             || self.how == manager::Way::Agreed && has_views(&self.replica) && has_views(&self.master)
     }

@@ -1,7 +1,8 @@
 //! Gives the small worlds of linearizable shards their views and gates.
 
-use slotproof_model::check::scenario::{FirstViews, Instant, Scenario, StreamSpec};
+use slotproof_model::check::scenario::{Instant, Scenario, StreamSpec};
 use slotproof_model::check::world::World;
+use slotproof_model::views::Setting;
 
 use super::cast::Cast;
 use super::draft::Draft;
@@ -25,17 +26,17 @@ impl Draft<'_> {
     /// world found their views before it begins, which they cannot while one is down or they disagree.
     pub(super) fn with_views(&self) -> Option<Self> {
         let draft = Self { has_views: true, ..self.clone() };
-        (self.cast.nodes.iter().all(|it| it.views.is_some()) && World::new(draft.scenario()).is_ok())
+        (self.cast.nodes.iter().all(|it| it.has_views()) && World::new(draft.scenario()).is_ok())
             .then_some(draft)
     }
 }
 
+/// Each replica begins as a member. The commands wait for that, and a verdict names a master that is still alone.
 pub(super) fn with_views(mut scenario: Scenario, cast: &Cast<'_>) -> Scenario {
-    let views = || cast.nodes.iter().filter_map(|it| it.views);
+    let is_auto = cast.nodes.iter().all(|it| it.views == Setting::Auto);
     let options = &mut scenario.options;
-    (options.auto, options.schedules, options.instant) = (views().all(|it| it.is_auto), 1, INSTANT.into());
+    (options.auto, options.schedules, options.instant) = (is_auto, 1, INSTANT.into());
     (options.keep_views_of_dead, options.keep_unread_disks) = (true, true);
-    options.first_views = if views().any(|it| it.is_outside) { FirstViews::Alone } else { FirstViews::Ready };
     // A world has no clock, so a master would else try to add a silent replica without end.
     let restarts = scenario.faults.crashes.0.iter().fold(0, |sum: u8, it| sum.saturating_add(it.times));
     scenario.faults.ballots = restarts.max(1).saturating_mul(2).saturating_add(2).into();

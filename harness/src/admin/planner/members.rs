@@ -228,7 +228,7 @@ impl Part for Leaver {
         }
         let cast = cast(snapshot, &ids, way);
         let leaver = cast.name(&self.id);
-        if let Some(master) = master.filter(|id| snapshot.node(id).is_some_and(|it| it.views.is_some())) {
+        if let Some(master) = master.filter(|id| snapshot.node(id).is_some_and(|it| it.has_views())) {
             leave_view_first(&mut steps, master, self.id);
         }
         let script = script(&cast, &steps, way);

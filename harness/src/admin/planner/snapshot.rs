@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use slotproof_model::views::Setting;
 use slotproof_model::{Flags, NodeId, SlotSet};
 
 use crate::admin::manager::server::Server;
@@ -54,15 +55,8 @@ pub struct Node {
     pub(super) reading: Option<Arc<Reading>>,
     /// When its append-only file gets a write, if it has one.
     pub(super) policy: Policy,
-    /// Present if its shard is linearizable, or if it is alone and has that setting.
-    pub(super) views: Option<Views>,
-}
-
-/// What a node of a linearizable shard has reported.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Views {
-    pub(super) is_auto: bool,
-    pub(super) is_outside: bool,
+    /// Its `cluster-linearizable`, if its shard has views or it is alone. Otherwise it is `No`.
+    pub(super) views: Setting,
 }
 
 /// A cluster at one moment: all that the worlds of a plan are built from.
@@ -78,6 +72,11 @@ impl Node {
     /// Whether it is a master.
     pub(crate) fn is_master(&self) -> bool {
         self.master.is_none()
+    }
+
+    /// Whether it follows the rules of linearizable shards.
+    pub(super) fn has_views(&self) -> bool {
+        self.views != Setting::No
     }
 
     /// Returns its settings, without those that have no effect under its rules.
@@ -102,10 +101,10 @@ impl Node {
         node.no_failover |= reading.unapplied_write().is_some() && member.flags.any(Flags::REPLICA);
         node.is_volatile = reading.has_aof() != Some(true);
         (node.settings, node.policy) = (member.facts.settings, member.facts.policy.unwrap_or_default());
-        let has_views = reading.says("cluster_view_is_wanted", "1")
-            && (reading.is_linearizable() || node.view.len() == 1);
-        let is_auto = reading.says("cluster_view_is_auto", "1");
-        node.views = has_views.then(|| Views { is_auto, is_outside: reading.is_outside_view() });
+        if reading.says("cluster_view_is_wanted", "1") && (reading.is_linearizable() || node.view.len() == 1)
+        {
+            node.views = if reading.says("cluster_view_is_auto", "1") { Setting::Auto } else { Setting::Yes };
+        }
         Ok(Self { reading: Some(reading), ..node })
     }
 
@@ -129,7 +128,7 @@ impl Node {
             settings: Settings::default(),
             reading: None,
             policy: Policy::default(),
-            views: None,
+            views: Setting::No,
         }
     }
 
@@ -153,7 +152,7 @@ impl Node {
             settings: Settings::default(),
             reading: None,
             policy: Policy::default(),
-            views: None,
+            views: Setting::No,
         }
     }
 }

@@ -56,7 +56,7 @@ pub(super) fn cluster(masters: &[(std::ops::Range<u16>, u64)], replicas: &[usize
         settings: Settings::defaults(),
         reading: None,
         policy: Default::default(),
-        views: None,
+        views: slotproof_model::views::Setting::No,
     };
     Snapshot::of(nodes.iter().enumerate().map(node).collect())
 }

@@ -308,11 +308,12 @@ impl Operator {
 }
 
 /// Whether a node may have refused a request with this error because a replica has replaced a
-/// master: a node is loading its data, or the other node of a move is no master.
+/// master: a node is loading its data or waits for its successor, or the other node of a move is no master.
 fn is_sign_of_replacement(reply: &str) -> bool {
     // MIGRATE quotes the reply of its target.
-    let quoted = reply.strip_prefix(TARGET_REPLIED);
-    quoted.unwrap_or(reply).starts_with("LOADING ") || reply == NO_MASTER
+    let own = reply.strip_prefix(TARGET_REPLIED).unwrap_or(reply);
+    let has_resigned = own.starts_with("CLUSTERDOWN ") && own.ends_with("waits for a replica to take over");
+    own.starts_with("LOADING ") || has_resigned || reply == NO_MASTER
 }
 
 /// Whether a node loads its data. A node tests the rights first, so a refused PING says nothing.
@@ -334,6 +335,8 @@ mod tests {
             ("LOADING Redis is loading the dataset in memory", true),
             ("ERR Target instance replied with error: LOADING Redis is loading the dataset in memory", true),
             ("ERR Target instance replied with error: BUSYKEY Target key name already exists.", false),
+            ("CLUSTERDOWN This master has restarted, and waits for a replica to take over", true),
+            ("CLUSTERDOWN The cluster is down", false),
             ("ERR I don't know about node: LOADING ", false),
         ] {
             assert_eq!(is_sign_of_replacement(reply), is_sign, "{reply}");

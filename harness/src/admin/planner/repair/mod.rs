@@ -388,7 +388,12 @@ impl fmt::Display for Repair {
             if t.assigns {
                 write!(f, "\n    {}", manager::forgotten::UNSEEN)?;
             }
-            if t.may_revive {
+            if t.may_revive && t.evidence == Some(Evidence::Sampled) {
+                write!(
+                    f,
+                    "\n    No deleted key comes back, unless a master had it before its shard became linearizable."
+                )?;
+            } else if t.may_revive {
                 write!(f, "\n    {}", FOUND_AGAIN)?;
             }
             if t.may_stop {

@@ -6,13 +6,14 @@ use std::path::Path;
 use std::sync::Arc;
 
 use slotproof_model::NodeId;
+use slotproof_model::views::Setting;
 
 use super::*;
 use crate::admin::manager::settings::Settings;
 use crate::admin::manager::{Move, set_of};
 use crate::admin::planner::crashes::End;
 use crate::admin::planner::laboratory::Laboratory;
-use crate::admin::planner::snapshot::{Snapshot, Views};
+use crate::admin::planner::snapshot::Snapshot;
 use crate::admin::planner::tests::{ONE_CRASH, UNLIMITED, cluster};
 use crate::admin::planner::trial::Round;
 use crate::admin::planner::{Faults, Part, Server, Way, replace, slots};
@@ -83,7 +84,7 @@ impl Shape {
         let server: Server = server.parse().expect("a server");
         for node in &mut cluster.nodes {
             (node.id, node.master, node.server) = (name(node.id), node.master.map(name), server.clone());
-            node.views = self.is_linearizable.then_some(Views { is_auto: true, is_outside: false });
+            node.views = if self.is_linearizable { Setting::Auto } else { Setting::No };
             node.current_epoch += u64::from(self.is_ahead);
             node.view.iter_mut().for_each(|it| (it.id, it.master) = (name(it.id), it.master.map(name)));
         }
