@@ -74,7 +74,7 @@ const LAYERS: &[Layers] = &[
 const PLANNER: Layers = Layers {
     package: "harness",
     folder: "admin/planner",
-    order: "accepted < harmful < settings < rules_used < snapshot < faults < strategy < request < options < words < cast < draft < crashes < trial < delays \
+    order: "accepted < harmful < settings < rules_used < snapshot < faults < strategy < request < options < words < cast < linearizable < draft < crashes < trial < delays \
             < evidence < tried < stored < laboratory < theorem < exposure < notes < doubts < answer < risks < estimate < comparison < reads < report < summary < briefing < saved < part < remedy < study \
             < preflight < unforwarded < unmodified < handover < failover < members < slots < moves < replace < repair < effort < guard < mod",
 };

@@ -5,6 +5,7 @@ use slotproof_model::check::questions::{NeverExpect, NeverSpec, ReachSpec, YesNo
 use slotproof_model::check::scenario::{
     Budgets, Expect, Family, Faults, Initially, KeySpec, OperatorSpec, Options, Scenario,
 };
+use slotproof_model::check::world::World;
 
 use super::cast::{Cast, Opened};
 use super::linearizable;
@@ -130,6 +131,14 @@ impl<'a> Draft<'a> {
         let mut draft = self.without_suspicions();
         *kind(&mut draft.faults) = times.into();
         draft
+    }
+
+    /// Returns this scenario under the rules of linearizable shards, if each of its nodes has them. The nodes of a
+    /// world found their views before it begins, which they cannot while one is down or they disagree.
+    pub(super) fn with_views(&self) -> Option<Self> {
+        let draft = Self { has_views: true, ..self.clone() };
+        (self.cast.nodes.iter().all(|it| it.has_views()) && World::new(draft.scenario()).is_ok())
+            .then_some(draft)
     }
 
     /// Returns this scenario without any node that is suspected.

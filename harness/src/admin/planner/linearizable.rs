@@ -1,11 +1,9 @@
 //! Gives the small worlds of linearizable shards their views and gates.
 
 use slotproof_model::check::scenario::{Instant, Scenario, StreamSpec};
-use slotproof_model::check::world::World;
 use slotproof_model::views::Setting;
 
 use super::cast::Cast;
-use super::draft::Draft;
 
 /// Even three nodes have too many orders for a whole search. So the nodes follow a schedule, and these steps take no
 /// time. Commands and faults come at any moment.
@@ -20,16 +18,6 @@ const INSTANT: [Instant; 9] = [
     Instant::Heartbeats,
     Instant::Outsiders,
 ];
-
-impl Draft<'_> {
-    /// Returns this scenario under the rules of linearizable shards, if each of its nodes has them. The nodes of a
-    /// world found their views before it begins, which they cannot while one is down or they disagree.
-    pub(super) fn with_views(&self) -> Option<Self> {
-        let draft = Self { has_views: true, ..self.clone() };
-        (self.cast.nodes.iter().all(|it| it.has_views()) && World::new(draft.scenario()).is_ok())
-            .then_some(draft)
-    }
-}
 
 /// Each replica begins as a member. The commands wait for that, and a verdict names a master that is still alone.
 pub(super) fn with_views(mut scenario: Scenario, cast: &Cast<'_>) -> Scenario {
