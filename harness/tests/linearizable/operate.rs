@@ -95,6 +95,13 @@ fn plans_for_members_follow_the_rules_of_their_shards() -> io::Result<()> {
         assert!(text.contains("by the theorem of the split") && !text.contains("explored"), "{text}");
     }
     assert_eq!(rig.node(1).ask(&format!("GET {}", key()))?, bulk("1"));
+
+    // The theorem says nothing about a slot whose home may be lost.
+    rig.cluster.wait("no master knows an owner", |_| {
+        Ok((0..3).filter(|at| rig.node(*at).ask("CLUSTER DELSLOTS 16383").is_ok()).count() == 0)
+    })?;
+    let text = said(&format!("plan fix {master}"));
+    assert!(text.contains("16383") && !text.contains("theorem of the split"), "{text}");
     Ok(())
 }
 

@@ -159,12 +159,12 @@ impl Repairer {
     }
 
     /// Whether the rules of the split decide over each key of a slot. A key at a master without a mark or a claim is no
-    /// part of the slot, and two owners may each have founded it.
+    /// part of the slot. Two owners may each have founded it, and without an owner its home may be lost.
     fn is_split(&self, trouble: &Trouble, owner: NodeId) -> bool {
         let has_tie =
             |id: &NodeId| trouble.owners.contains(id) || trouble.importing.iter().any(|(at, _)| at == id);
         trouble.nodes().iter().chain([&owner]).all(|id| self.linearizable.contains(id))
-            && trouble.owners.len() <= 1
+            && trouble.owners.len() == 1
             && trouble.holders.iter().all(has_tie)
     }
 
