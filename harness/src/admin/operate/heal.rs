@@ -116,6 +116,7 @@ impl<'a> Healing<'a> {
         }
         // Until then, the failure of a master would stop its shard.
         let mut survey = roster.survey;
+        views::await_first_views(&mut survey);
         let replicas = survey.members.iter().filter(|it| !it.is_master()).map(|it| it.id).collect();
         if survey.has_views() { views::await_members(console, &mut survey, replicas) } else { Ok(()) }
     }

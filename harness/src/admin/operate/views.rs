@@ -69,6 +69,16 @@ pub(super) fn await_members(
     Ok(())
 }
 
+/// Gives a cluster in which each node has the setting time to get its views. The audit names a shard that has none then.
+pub(super) fn await_first_views(survey: &mut Survey) {
+    _ = within(BALLOTS, || {
+        let all =
+            survey.members.iter_mut().map(|it| Reading::take(&mut it.peer)).collect::<Result<Vec<_>>>()?;
+        Ok(!all.iter().all(|it| it.says("cluster_view_is_wanted", "1"))
+            || all.iter().all(Reading::is_linearizable))
+    });
+}
+
 /// Waits while a master is being replaced by a member, as after its restart.
 pub(super) fn await_failover(survey: &mut Survey, master: NodeId) -> Result<()> {
     within(BALLOTS, || Ok(!Reading::take(survey.peer(&master)?)?.says("cluster_view_stop", "failover")))
