@@ -47,6 +47,7 @@ impl Site {
                 Ok(is_linked && text(it, "CLUSTER NODES")?.matches("slave").count() == hosts.len() - 3)
             })
         })?;
+        site.await_members()?;
         DATA.write(&mut site.client()?)?;
         for (n, master) in site.cluster.nodes[..hosts.len() - 3].iter().enumerate() {
             let mut connection = master.connect()?;
@@ -54,6 +55,12 @@ impl Site {
             connection.ask(&["WAIT", "1", "0"])?;
         }
         Ok(site)
+    }
+
+    fn await_members(&self) -> io::Result<()> {
+        self.cluster.wait("each node with the setting is a member", |c| {
+            c.all(|it| Ok(!text(it, "CLUSTER INFO")?.contains("cluster_view_ready:0")))
+        })
     }
 
     fn start(&mut self, host: u8) -> io::Result<usize> {
@@ -200,7 +207,6 @@ fn new_addresses(program: Program) -> io::Result<()> {
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn default_nodes_that_have_all_crashed_are_healed_at_new_addresses() -> io::Result<()> {
     let mut site = Site::new(with_default_guarantee(), &SPREAD, &["--appendonly", "yes"])?;
-    site.cluster.wait("all are members", |c| c.all(|it| Ok(it.info("cluster_view_ready")? == "1")))?;
     site.cluster.nodes.iter_mut().for_each(Node::kill);
     (0..6).try_for_each(|n| site.relocate(n, SPREAD[n] + 10))?;
     site.cluster
@@ -227,6 +233,8 @@ fn one_new_address(program: Program) -> io::Result<()> {
         c.all(|it| Ok(it.port == c.nodes[6].port || text(it, "CLUSTER NODES")?.contains(&site.address(6))))
     })?;
     site.cluster.wait("it has its link", |c| Ok(text(&c.nodes[6], "INFO")?.contains("link_status:up")))?;
+    // With one address, `fix` only reports a replica that is no member yet.
+    site.await_members()?;
     site.is_healed_by("cluster fix ONE")
 }
 
